@@ -38,8 +38,8 @@ class Timers:
     def postpone(self, seconds: float) -> None:
         """Move all deadlines later by this many seconds."""
         current = [entry for entry in self._heap if self._deadlines.get(entry[2]) == entry[0]]
-        self._heap = sorted((at + seconds, order, key) for at, order, key in current)
-        self._deadlines = {key: at for at, _, key in self._heap}
+        self._heap = sorted((deadline + seconds, order, key) for deadline, order, key in current)
+        self._deadlines = {key: deadline for deadline, _, key in self._heap}
 
     def deadline(self, key: Key) -> float:
         """Return the deadline of a key, or NEVER if it has none."""

@@ -38,21 +38,23 @@ class AcknowledgmentBatch(Protocol):
 
 def acknowledgments_in(batches: Iterable[AcknowledgmentBatch], *, may_renew: bool) -> list[Acknowledgment]:
     """Validate a request's acknowledgment batches, and return them as (first, end, kind). Raises INVALID_REQUEST."""
-    found: list[Acknowledgment] = []
+    acknowledgments: list[Acknowledgment] = []
     previous_end = 0
     for batch in batches:
-        first, end, types = batch.first_offset, batch.last_offset + 1, batch.acknowledge_types
+        first = batch.first_offset
+        end = batch.last_offset + 1
+        types = batch.acknowledge_types
         if not previous_end <= first < end < INFINITY:
             _refuse(batch, "the ranges must rise, and must not overlap")
         if len(types) == 1:
-            found.append((first, end, _kind(batch, types[0], may_renew)))
+            acknowledgments.append((first, end, _kind(batch, types[0], may_renew)))
         elif len(types) == end - first:
-            for number, equal in groupby(types):
-                found.append((first, first := first + len(list(equal)), _kind(batch, number, may_renew)))
+            for number, equal_types in groupby(types):
+                acknowledgments.append((first, first := first + len(list(equal_types)), _kind(batch, number, may_renew)))
         else:
             _refuse(batch, f"there are {len(types)} types; expected is one, or one for each offset")
         previous_end = end
-    return found
+    return acknowledgments
 
 
 def _kind(batch: AcknowledgmentBatch, number: int, may_renew: bool) -> Kind:

@@ -45,8 +45,9 @@ class Walk:
         self.demand = demand
         self.acquired: list[tuple[Offset, Offset, int]] = []  # first, end, delivery count
         self._deliveries = deliveries
-        self._now, self._wall_ms = now, wall_ms
-        self._until = now + demand.turns * deliveries.config.share_record_lock_duration_ms / 1000
+        self._now = now
+        self._wall_ms = wall_ms
+        self._lock_deadline = now + demand.turns * deliveries.config.share_record_lock_duration_ms / 1000
         self._free = self._blocked = 0  # new records that this walk has made available, and queued for their keys
         self._deferred = 0  # consecutive new records, up to the latest, that have gone into backlogs
         self.offset = self._next_offset(0)  # the shell must offer the batch with this offset next; None when the walk is over
@@ -64,7 +65,8 @@ class Walk:
 
     def offer(self, first: Offset, end: Offset, contents: Contents | None) -> list[Span]:
         """Lock available records of the batch `first` to `end`, which contains `self.offset`, and return their offsets."""
-        deliveries, taken = self._deliveries, list[Span]()
+        deliveries = self._deliveries
+        taken = list[Span]()
         while (offset := self.offset) is not None and first <= offset < end:
             if offset == deliveries.end_offset:
                 self._read(end, contents)
@@ -72,7 +74,7 @@ class Walk:
                 deliveries.refill(offset, end, contents, self._wall_ms)
             slice_end = min(end, deliveries.end_offset)
             if contents is not None and (contents.holes or contents.first_expiry_ms <= self._wall_ms):
-                self._sift(offset, slice_end, contents)
+                self._drop_holes_and_expired(offset, slice_end, contents)
             is_whole = self._acquire(offset, slice_end, end - first, taken)
             is_in_backlog = self._deferred >= DEFERRED_MAX and self.demand.has_records
             self.offset = self._next_offset(slice_end) if is_whole and not is_in_backlog else None
@@ -87,54 +89,63 @@ class Walk:
 
     def _read(self, end: Offset, contents: Contents | None) -> None:
         """Add the next slice of new records to the deliveries, and report congestion if too many wait for their keys."""
-        deliveries, order = self._deliveries, self._deliveries.order
+        deliveries = self._deliveries
+        order = self._deliveries.order
         if order is None:
             deliveries.read_to(min(end, deliveries.end_offset + SLICE_RECORDS), contents, self._wall_ms)
             return
-        first, free, blocked = deliveries.end_offset, deliveries.available.size, order.size
+        first = deliveries.end_offset
+        free = deliveries.available.size
+        blocked = order.size
         deliveries.read_to(min(end, deliveries.end_offset + ORDERED_SLICE_RECORDS), contents, self._wall_ms)
-        free, blocked = deliveries.available.size - free, order.size - blocked
-        self._free, self._blocked = self._free + free, self._blocked + blocked
+        free = deliveries.available.size - free
+        blocked = order.size - blocked
+        self._free = self._free + free
+        self._blocked = self._blocked + blocked
         self._deferred = 0 if free or blocked else self._deferred + deliveries.end_offset - first
         if self._blocked >= max(CONGESTED_FROM, self._free // FREE_PER_BLOCKED):
             deliveries.on_congested(self._now)
 
-    def _sift(self, offset: Offset, end: Offset, contents: Contents) -> None:
+    def _drop_holes_and_expired(self, offset: Offset, end: Offset, contents: Contents) -> None:
         """Finish the available offsets that have no record, and fail those that have expired. Replayed records do not expire."""
         deliveries = self._deliveries
         # If a record is finished, the next one of its key becomes available, and may have expired, too.
         while (first := deliveries.available.first_from(offset)) is not None and first < end:
             count, offset = deliveries.available.range_at(first)
             offsets = range(first, offset := min(offset, end))
-            for span in spans_of([one for one in offsets if one in contents.holes]):
+            for span in spans_of([candidate for candidate in offsets if candidate in contents.holes]):
                 deliveries.skip(*span, self._wall_ms)
-            for span in spans_of([one for one in contents.expired(offsets, self._wall_ms) if not deliveries.replays_of(one)]):
+            for span in spans_of(
+                [candidate for candidate in contents.expired(offsets, self._wall_ms) if not deliveries.replays_of(candidate)]
+            ):
                 deliveries.available.take(*span)
                 deliveries.fail(*span, Failure(count, Cause.EXPIRED))
 
     def _acquire(self, offset: Offset, end: Offset, batch_records: int, taken: list[Span]) -> bool:
         """Lock the available records of a slice, and add them to `taken`. Return False if the walk must stop here."""
-        deliveries, demand, config = self._deliveries, self.demand, self._deliveries.config
+        deliveries = self._deliveries
+        demand = self.demand
+        config = self._deliveries.config
         while (run := deliveries.available.run_from(offset, end)) is not None:
             delivered, run_end = run
             count = min(delivered, config.share_delivery_count_limit - 1)  # a failover alone must not exhaust a record
-            isolated = _isolated(count, config, batch_records) if count else None
+            isolation_limit = _isolation_limit(count, config, batch_records) if count else None
             room = min(demand.records, deliveries.lock_room) if demand.is_exact else SLICE_RECORDS
-            if room <= 0 or (isolated is not None and demand.has_records):
+            if room <= 0 or (isolation_limit is not None and demand.has_records):
                 return False
-            before = deliveries.available.size
-            spans = deliveries.available.take_first(offset, run_end, min(room, isolated or room))
-            deliveries.lock(spans, Lock(count + 1, demand.member_id, self._now, self._until))
+            available_before = deliveries.available.size
+            spans = deliveries.available.take_first(offset, run_end, min(room, isolation_limit or room))
+            deliveries.lock(spans, Lock(count + 1, demand.member_id, self._now, self._lock_deadline))
             self.acquired += [(low, high, count + 1) for low, high in spans]
             taken += spans
             demand.has_records = True
-            demand.records = demand.records - (before - deliveries.available.size) if isolated is None else 0
-            if isolated is not None or spans[-1][1] < run_end:
+            demand.records = demand.records - (available_before - deliveries.available.size) if isolation_limit is None else 0
+            if isolation_limit is not None or spans[-1][1] < run_end:
                 return False
         return True
 
 
-def _isolated(deliveries: int, config: ShareConfig, batch_records: int) -> int | None:
+def _isolation_limit(deliveries: int, config: ShareConfig, batch_records: int) -> int | None:
     """Return how many records with this many failed deliveries may be sent together, in a response of their own.
 
     Return None if they need no isolation. A record that crashes its consumer must not use up the deliveries of its neighbours. A

@@ -34,13 +34,15 @@ class Backlogs:
     @property
     def size(self) -> int:
         """The number of records in all backlogs."""
-        return sum([one.count for one in self.by_key.values()])
+        return sum([backlog.count for backlog in self.by_key.values()])
 
     def add(self, key: bytes, offset: Offset) -> None:
         """Append a newly read record to the backlog of its key, creating the backlog if necessary."""
-        if (backlog := self.by_key.get(key)) is None:
+        backlog = self.by_key.get(key)
+        if backlog is None:
             backlog = self.by_key[key] = Backlog(offset, offset)
-        backlog.end, backlog.count = offset + 1, backlog.count + 1
+        backlog.end = offset + 1
+        backlog.count = backlog.count + 1
         self.changed[key] = backlog
 
     def has(self, key: bytes, offset: Offset) -> bool:
@@ -49,19 +51,20 @@ class Backlogs:
 
     def due_in(self, first: Offset, end: Offset) -> list[bytes]:
         """Return the keys whose backlogs are ready for delivery and begin between `first` and `end`."""
-        return [key for key, one in self.due.items() if first <= one.first < end]
+        return [key for key, backlog in self.due.items() if first <= backlog.first < end]
 
     def search(self, key: bytes, base: Offset, keys: Sequence[bytes | None], count: int) -> list[Offset]:
         """Return the offsets of the first `count` records of a key's backlog, within the batch in which the backlog begins.
 
         `keys` has the keys of that batch, whose first offset is `base`.
         """
-        backlog, found = self.by_key[key], list[Offset]()
+        backlog = self.by_key[key]
+        offsets = list[Offset]()
         with suppress(ValueError):
-            while len(found) < count:
-                start = found[-1] + 1 if found else backlog.first
-                found.append(base + keys.index(key, start - base, backlog.end - base))
-        return found
+            while len(offsets) < count:
+                start = offsets[-1] + 1 if offsets else backlog.first
+                offsets.append(base + keys.index(key, start - base, backlog.end - base))
+        return offsets
 
     def advance(self, key: bytes, first: Offset, *, found: int) -> int:
         """Move the start of a key's backlog to `first`, after `found` records were taken out, and remove it if it is empty.
@@ -70,7 +73,8 @@ class Backlogs:
         then.
         """
         backlog = self.changed[key] = self.by_key[key]
-        backlog.first, backlog.count = first, backlog.count - found
+        backlog.first = first
+        backlog.count = backlog.count - found
         if first < backlog.end:
             return 0
         del self.by_key[key], self.due[key]

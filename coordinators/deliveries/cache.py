@@ -45,7 +45,9 @@ class ContentsCache:
     """
 
     def __init__(self, config: ShareConfig, room: CacheRoom, decompressed_bytes_max: int) -> None:
-        self._config, self._room, self._bytes_max = config, room, decompressed_bytes_max
+        self._config = config
+        self._room = room
+        self._bytes_max = decompressed_bytes_max
         self._cached: Ranges[Contents] = Ranges()
 
     def at(self, offset: Offset) -> Contents | None:
@@ -54,10 +56,10 @@ class ContentsCache:
 
     def get(self, batch: Buffer, header: BatchHeader) -> Contents | None:
         """Return the parsed form of a batch, from the cache if possible. Return None if its records cannot be read."""
-        for _, _, known in self._cached.within(header.base_offset, header.next_offset):
-            if known.header == header:
-                return known
-            self._room.remove(known)  # compaction has replaced it
+        for _, _, cached in self._cached.within(header.base_offset, header.next_offset):
+            if cached.header == header:
+                return cached
+            self._room.remove(cached)  # compaction has replaced it
         try:
             contents = contents_of(batch, header, self._config, self._bytes_max)
         except BatchError as error:

@@ -51,14 +51,20 @@ class Contents:
 
     def expired(self, offsets: Iterable[Offset], wall_ms: int) -> list[Offset]:
         """Return those of the offsets whose records have expired at `wall_ms`."""
-        return [one for one in offsets if self.expiries_ms[one - self.base] <= wall_ms] if self.first_expiry_ms <= wall_ms else []
+        return (
+            [offset for offset in offsets if self.expiries_ms[offset - self.base] <= wall_ms]
+            if self.first_expiry_ms <= wall_ms
+            else []
+        )
 
     def only(self, spans: Sequence[Span]) -> bytes:
         """Return a batch with just the records in `spans`, or the original batch if that is no larger.
 
         The spans must not include holes. The original batch is also returned if its offsets do not ascend.
         """
-        base, starts, records = self.base, self.starts, self.records
+        base = self.base
+        starts = self.starts
+        records = self.records
         count = sum([end - first for first, end in spans])
         if not starts or count == self.header.record_count:
             return self.batch
@@ -68,17 +74,25 @@ class Contents:
 
 def contents_of(batch: Buffer, header: BatchHeader, config: ShareConfig, decompressed_bytes_max: int) -> Contents:
     """Verify, decompress and parse a batch, which must have at least one record. Raises BatchError."""
-    whole, base, size = bytes(batch[: header.size]), header.base_offset, header.last_offset_delta + 1
+    whole = bytes(batch[: header.size])
+    base = header.base_offset
+    size = header.last_offset_delta + 1
     if crc32c(memoryview(whole)[CRC_START:]) != header.crc:  # an excerpt gets a new CRC, which would hide the damage
         raise BatchError(f"the batch at offset {base} does not match its CRC")
     payload = memoryview(whole)[HEADER_SIZE:]
     data = bytes(decompress(header.compression, payload, bytes_max=decompressed_bytes_max))
     deltas, keys, _, starts, _ = zip(*record_slices(data, header), strict=True)
-    starts, holes = (*starts, len(data)), frozenset[Offset]()
+    starts = (*starts, len(data))
+    holes = frozenset[Offset]()
     if deltas != tuple(range(size)):
-        found = dict(zip(deltas, keys, strict=True))
-        keys, holes = tuple(map(found.get, range(size))), frozenset(base + one for one in range(size) if one not in found)
-        starts = tuple([starts[bisect_left(deltas, one)] for one in range(size + 1)]) if tuple(sorted(found)) == deltas else ()
+        keys_by_delta = dict(zip(deltas, keys, strict=True))
+        keys = tuple(map(keys_by_delta.get, range(size)))
+        holes = frozenset(base + delta for delta in range(size) if delta not in keys_by_delta)
+        starts = (
+            tuple([starts[bisect_left(deltas, delta)] for delta in range(size + 1)])
+            if tuple(sorted(keys_by_delta)) == deltas
+            else ()
+        )
     if max(map(len, filter(None, keys)), default=0) >= KEY_BYTES_MAX:
         keys = tuple([key if key is None or len(key) < KEY_BYTES_MAX else shortened(key) for key in keys])
     expiries_ms = [INFINITY] * size if config.has_expiry else []

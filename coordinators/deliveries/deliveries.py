@@ -97,7 +97,9 @@ class Deliveries:
     @property
     def start_offset(self) -> Offset:
         """The lowest unfinished offset, or `end_offset` if all records that were read are finished."""
-        firsts = [ranges.firsts[0] for ranges in self.sets if ranges.size] + [one.first for one in self.backlogs.by_key.values()]
+        firsts = [ranges.firsts[0] for ranges in self.sets if ranges.size] + [
+            backlog.first for backlog in self.backlogs.by_key.values()
+        ]
         return min([*firsts, *(self.order.irregular if self.order else ())], default=self.end_offset)
 
     @property
@@ -134,7 +136,8 @@ class Deliveries:
 
     def store_whole(self) -> None:
         """Make the next write a full snapshot, after a change that `steps` cannot express."""
-        self.version, self.steps = self.version + 1, None
+        self.version = self.version + 1
+        self.steps = None
 
     def _note(self, state: State | None, spans: Iterable[Span]) -> None:
         """Raise the version, and record for the next write that these offsets have entered a state."""
@@ -156,7 +159,7 @@ class Deliveries:
             return None
         offset = self.available.first_from(least)
         if self.backlogs.due:
-            starts = [one.first for one in self.backlogs.due.values() if one.first >= least]
+            starts = [backlog.first for backlog in self.backlogs.due.values() if backlog.first >= least]
             return min(starts if offset is None else [offset, *starts], default=None)
         may_read = offset is None and self._congested_until is None and self.limit_reached is None
         return self.end_offset if may_read else offset
@@ -173,7 +176,8 @@ class Deliveries:
         if self.order is None or contents is None:
             self.available.add(first, end, 0)
             return
-        keys, expired = contents.keys[first - contents.base : end - contents.base], contents.expired(range(first, end), wall_ms)
+        keys = contents.keys[first - contents.base : end - contents.base]
+        expired = contents.expired(range(first, end), wall_ms)
         free, deferred = self.order.divide(first, keys, set(expired), self._queue_max)
         self.available.add_all(spans_of(free), 0)
         if deferred:
@@ -185,12 +189,12 @@ class Deliveries:
         `contents` is the batch with these offsets, or None if they have no readable records.
         """
         for key in self.backlogs.due_in(first, end):
-            found = [] if contents is None else self.backlogs.search(key, contents.base, contents.keys, self._queue_max)
-            searched_to = found[-1] + 1 if len(found) == self._queue_max else end
-            self._count_deleted(self.backlogs.advance(key, searched_to, found=len(found)), wall_ms)
-            self._note(0, spans_of(found))
-            expired = set() if contents is None else set(contents.expired(found, wall_ms))
-            for offset in found:
+            offsets = [] if contents is None else self.backlogs.search(key, contents.base, contents.keys, self._queue_max)
+            searched_to = offsets[-1] + 1 if len(offsets) == self._queue_max else end
+            self._count_deleted(self.backlogs.advance(key, searched_to, found=len(offsets)), wall_ms)
+            self._note(0, spans_of(offsets))
+            expired = set() if contents is None else set(contents.expired(offsets, wall_ms))
+            for offset in offsets:
                 self.admit(offset, None if offset in expired and not self.replays_of(offset) else key, 0)
 
     def admit(self, offset: Offset, key: bytes | None, deliveries: int) -> None:
@@ -203,22 +207,25 @@ class Deliveries:
 
         `is_deleted` means that they are below the log start offset. They are then counted as deleted.
         """
-        count, replayed = max(0, end - self.end_offset), 0
+        count = max(0, end - self.end_offset)
+        replayed = 0
         if count:
             self._note(None, [(self.end_offset, end)])
             self.end_offset = end
         while dropped := self.available.take(first, end):  # each may unblock the next of its key
             count += sum([high - low for low, high, _ in dropped])
-            replayed += sum([high - low for one in dropped for low, high, _ in self.replays.within(*one[:2])])
-            self._finish([one[:2] for one in dropped])
+            replayed += sum([high - low for span in dropped for low, high, _ in self.replays.within(*span[:2])])
+            self._finish([span[:2] for span in dropped])
         self._count_deleted(count if is_deleted else replayed, wall_ms)
         for key in self.backlogs.due_in(first, end) if is_deleted else ():
-            self.backlogs.by_key[key].is_cut, self.deleted_at_ms = True, wall_ms
+            self.backlogs.by_key[key].is_cut = True
+            self.deleted_at_ms = wall_ms
         self.refill(first, end, None, wall_ms)
 
     def _count_deleted(self, count: int, wall_ms: int) -> None:
         if count:
-            self.deleted, self.deleted_at_ms = self.deleted + count, wall_ms
+            self.deleted = self.deleted + count
+            self.deleted_at_ms = wall_ms
             self.outcomes["deleted"] += count
 
     def lock(self, spans: Sequence[Span], lock: Lock) -> None:
@@ -245,8 +252,8 @@ class Deliveries:
         Raises INVALID_REQUEST or INVALID_RECORD_STATE. Nothing changes then, except in a queue or a push subscription: there, all
         acknowledgments but renewals are still applied to the records that the member holds.
         """
-        held = self.locked.of(member_id)
-        if acknowledgments == list(zip(held.firsts, held.ends, repeat(Kind.ACCEPT))):
+        member_locks = self.locked.of(member_id)
+        if acknowledgments == list(zip(member_locks.firsts, member_locks.ends, repeat(Kind.ACCEPT))):
             acknowledgments = [(0, INFINITY, Kind.ACCEPT)]  # a shortcut: with order by key, there are many small ranges
         else:
             start_offset = self.start_offset
@@ -255,30 +262,35 @@ class Deliveries:
                     needs_lock = (
                         kind is Kind.RENEW and self.config.is_pushed
                     )  # to a gateway, a renewal proves that it has the lock
-                    self._check(held, first if needs_lock else max(first, start_offset), end, kind)
+                    self._check(member_locks, first if needs_lock else max(first, start_offset), end, kind)
             except ClusterError:
                 if self.config.limits_members or self.config.is_pushed:
-                    self._apply(member_id, [one for one in acknowledgments if one[2] is not Kind.RENEW], now)
+                    self._apply(
+                        member_id,
+                        [acknowledgment for acknowledgment in acknowledgments if acknowledgment[2] is not Kind.RENEW],
+                        now,
+                    )
                 raise
         self._apply(member_id, acknowledgments, now)
 
     def _apply(self, member_id: str, acknowledgments: Sequence[Acknowledgment], now: float) -> None:
         """Apply acknowledgments to the records that the member holds, and ignore all other offsets."""
-        self._acknowledged_at, self._congested_until = now, None
+        self._acknowledged_at = now
+        self._congested_until = None
         self._accept(member_id, [(first, end) for first, end, kind in acknowledgments if kind is Kind.ACCEPT])
         for first, end, kind in acknowledgments:
             for low, high, lock in () if kind is Kind.ACCEPT else self.locked.take(member_id, first, end):
                 self._end_lock(low, high, lock, kind, now)
 
     def _accept(self, member_id: str, spans: Sequence[Span]) -> None:
-        held = self.locked.size
-        if finished := [one[:2] for span in spans for one in self.locked.take(member_id, *span)]:
-            self.accepted += held - self.locked.size
-            self.outcomes["accepted"] += held - self.locked.size
+        locked_before = self.locked.size
+        if finished := [locked[:2] for span in spans for locked in self.locked.take(member_id, *span)]:
+            self.accepted += locked_before - self.locked.size
+            self.outcomes["accepted"] += locked_before - self.locked.size
             self._finish(finished)
 
-    def _check(self, held: Ranges[Lock], first: Offset, end: Offset, kind: Kind) -> None:
-        """Raise a ClusterError unless the member's locks, `held`, permit this acknowledgment of `first` to `end`.
+    def _check(self, member_locks: Ranges[Lock], first: Offset, end: Offset, kind: Kind) -> None:
+        """Raise a ClusterError unless the member's locks permit this acknowledgment of `first` to `end`.
 
         The caller leaves out offsets below the start offset, as Kafka does, because a client may repeat an acknowledgment.
         """
@@ -286,10 +298,10 @@ class Deliveries:
             raise ClusterError(ErrorCode.invalid_request, f"offset {end - 1} has not been delivered")
         if kind is Kind.RENEW and not self.config.share_renew_acknowledge_enable:
             raise ClusterError(ErrorCode.invalid_record_state, "share.renew.acknowledge.enable is false for this group")
-        if first >= end or held.value_of(first, end) is not None:
+        if first >= end or member_locks.value_of(first, end) is not None:
             return
         for low, high, _ in sorted(self.locked.within(first, end)):
-            if held.value_of(low, high) is None or (low > first and kind is not Kind.GAP):
+            if member_locks.value_of(low, high) is None or (low > first and kind is not Kind.GAP):
                 raise _not_held(first if low > first else low)
             first = high
         if first < end and kind is not Kind.GAP:
@@ -304,7 +316,7 @@ class Deliveries:
             )
         elif kind is Kind.RELEASE:
             self.outcomes["released"] += end - first
-            self._return(first, end, lock.deliveries, now, backs_off=True)
+            self._retry_or_fail(first, end, lock.deliveries, now, backs_off=True)
         elif kind is Kind.REJECT:
             self.fail(first, end, Failure(lock.deliveries, Cause.REJECTED))
         else:
@@ -325,34 +337,34 @@ class Deliveries:
 
     def expire_locks(self, now: float, *, due_by: float) -> None:
         """Release the locks whose deadline is at or before `due_by`."""
-        self._unlock([one for one in self.locked if one[2].until <= due_by], "timed_out", now)
+        self._unlock([locked for locked in self.locked if locked[2].until <= due_by], "timed_out", now)
 
     def _unlock(self, locks: list[Held], outcome: str, now: float) -> None:
         """Release locks that their members have not acknowledged, and count the records under `outcome` in the metrics."""
         for first, end, lock in locks:
             self.outcomes[outcome] += end - first
             self.locked.take(lock.member_id, first, end)
-            self._return(first, end, lock.deliveries, now, backs_off=self.config.share_backoff_crashes_enable)
+            self._retry_or_fail(first, end, lock.deliveries, now, backs_off=self.config.share_backoff_crashes_enable)
 
     def take_back(self, member_id: str) -> bool:
         """Make the records available that a member had locked under an earlier leader. Return whether there were any.
 
         The member's client has dropped their acknowledgments. That is not a failure, so there is no backoff.
         """
-        inherited = [one for one in self.locked.of(member_id) if one[2].is_inherited]
+        inherited = [locked for locked in self.locked.of(member_id) if locked[2].is_inherited]
         for first, end, lock in inherited:
             self.locked.take(member_id, first, end)
             self.make_available(first, end, lock.deliveries)
         return bool(inherited)
 
-    def _return(self, first: Offset, end: Offset, deliveries: int, now: float, *, backs_off: bool) -> None:
+    def _retry_or_fail(self, first: Offset, end: Offset, deliveries: int, now: float, *, backs_off: bool) -> None:
         """Schedule unlocked records for another delivery, at once or after a backoff, or fail them at the delivery limit."""
         config = self.config
         if deliveries >= config.share_delivery_count_limit:
             self.fail(first, end, Failure(deliveries, Cause.EXHAUSTED))
         elif backs_off and config.share_backoff_ms:
-            most_ms = max(config.share_backoff_ms, config.share_backoff_max_ms)
-            pause_ms = min(config.share_backoff_ms << min(deliveries - 1, DOUBLINGS_MAX), most_ms)
+            backoff_max_ms = max(config.share_backoff_ms, config.share_backoff_max_ms)
+            pause_ms = min(config.share_backoff_ms << min(deliveries - 1, DOUBLINGS_MAX), backoff_max_ms)
             self.pause(first, end, Pause(deliveries, now + pause_ms / 1000))
         else:
             self.make_available(first, end, deliveries)
@@ -376,7 +388,8 @@ class Deliveries:
 
         They must have been removed from their previous state.
         """
-        config, is_expired = self.config, failure.cause is Cause.EXPIRED
+        config = self.config
+        is_expired = failure.cause is Cause.EXPIRED
         self.outcomes[failure.cause.name.lower()] += end - first
         if is_expired:
             self.expired += end - first
@@ -390,15 +403,16 @@ class Deliveries:
 
     def on_archived(self, first: Offset, end: Offset) -> None:
         """Finish these failed records, now that their dead-letter records are committed."""
-        self._finish([one[:2] for one in self.archiving.take(first, end)])
+        self._finish([archived[:2] for archived in self.archiving.take(first, end)])
 
     def _finish(self, spans: Sequence[Span]) -> None:
         """Record that these offsets are finished, and make the next record of each of their keys available."""
         self._note(None, spans)
         if self.order is None:
             return
-        successors, irregular = self.order.finish(spans), self.order.irregular
-        self.available.add_all(spans_of([one for one in successors if one not in irregular]), 0)
+        successors = self.order.finish(spans)
+        irregular = self.order.irregular
+        self.available.add_all(spans_of([offset for offset in successors if offset not in irregular]), 0)
         for offset in irregular.keys() & successors:
             self.available.add(offset, offset + 1, irregular.pop(offset))
 
@@ -412,7 +426,7 @@ class Deliveries:
                 self.available.add(first, end, pause.deliveries)
         if self._congested_until is not None and self._congested_until <= now:
             self._congested_until = None
-        deadlines = [lock.until for _, _, lock in self.locked] + [one[0] for one in self._pauses[:1]]
+        deadlines = [lock.until for _, _, lock in self.locked] + [earliest[0] for earliest in self._pauses[:1]]
         self.next_deadline = min([*deadlines, self._congested_until or NEVER])
 
 

@@ -11,11 +11,13 @@ BLOCKING_KEYS_MAX, LOCKS_MAX = 5, 100
 
 def describe(deliveries: Deliveries, finding: pb.Findings.Finding, now: float) -> None:
     """Fill `finding` with the counts of records by state, the oldest locks, and the keys that block the most records."""
-    finding.acquired, finding.backing_off = deliveries.locked.size, deliveries.backing_off.size
-    finding.waiting_for_key, finding.limit_reached = deliveries.waiting_for_key, deliveries.limit_reached or ""
+    finding.acquired = deliveries.locked.size
+    finding.backing_off = deliveries.backing_off.size
+    finding.waiting_for_key = deliveries.waiting_for_key
+    finding.limit_reached = deliveries.limit_reached or ""
     finding.is_loaded = True
     finding.inherited_holders.extend(sorted({lock.member_id for _, _, lock in deliveries.locked if lock.is_inherited}))
-    by_age = sorted(deliveries.locked, key=lambda one: (one[2].since, one[0]))
+    by_age = sorted(deliveries.locked, key=lambda locked: (locked[2].since, locked[0]))
     for offset, lock in islice(((offset, lock) for first, end, lock in by_age for offset in range(first, end)), LOCKS_MAX):
         finding.locks.add(offset=offset, age_ms=round((now - lock.since) * 1000), member_id=lock.member_id)
     for oldest in finding.locks[:1]:

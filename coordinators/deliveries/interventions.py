@@ -23,8 +23,8 @@ def end_locks(deliveries: Deliveries, acknowledgments: Sequence[Acknowledgment])
     """
     for first, end, _ in acknowledgments:
         if sum(high - low for low, high, _ in deliveries.locked.within(first, end)) < end - first:
-            which = f"offset {first} is" if end - first == 1 else f"some of the offsets {first} to {end - 1} are"
-            raise ClusterError(ErrorCode.invalid_record_state, f"{which} not locked")
+            subject = f"offset {first} is" if end - first == 1 else f"some of the offsets {first} to {end - 1} are"
+            raise ClusterError(ErrorCode.invalid_record_state, f"{subject} not locked")
     for first, end, kind in acknowledgments:
         for low, high, lock in deliveries.locked.within(first, end):
             deliveries.locked.take(lock.member_id, low, high)
@@ -40,24 +40,24 @@ def replay(deliveries: Deliveries, keys: Mapping[Offset, bytes | None], number: 
 
     Records that have already had replay `number` are skipped, so a repeated request is harmless. Raises ClusterError.
     """
-    wanted = sorted(offset for offset in keys if deliveries.replays_of(offset) < number)
-    if not wanted:
+    offsets = sorted(offset for offset in keys if deliveries.replays_of(offset) < number)
+    if not offsets:
         return
-    if any(deliveries.archiving.within(offset, offset + 1) for offset in wanted):
+    if any(deliveries.archiving.within(offset, offset + 1) for offset in offsets):
         raise ClusterError(ErrorCode.request_timed_out, "a dead-letter record is still being written")
     unfinished = Ranges[bool]()
     for first, end, _ in sorted(deliveries, key=itemgetter(0)):
         unfinished.add(first, end, True)
     _make_room(deliveries, unfinished, range(min(keys), max(keys) + 1))
     deliveries.reached_offset = max(deliveries.reached_offset, deliveries.start_offset)
-    for offset in wanted:
+    for offset in offsets:
         key = keys[offset]
         deliveries.replays.take(offset, offset + 1)
         deliveries.replays.add(offset, offset + 1, number)
         is_unread = offset >= deliveries.end_offset or (key is not None and deliveries.backlogs.has(key, offset))
         if not is_unread and not unfinished.within(offset, offset + 1):  # otherwise a reset has made it deliverable
             deliveries.admit(offset, key, 0)
-    deliveries.outcomes["replayed"] += len(wanted)
+    deliveries.outcomes["replayed"] += len(offsets)
     deliveries.store_whole()
 
 

@@ -47,7 +47,8 @@ class KeyOrder:
         Return the offsets that need not wait, and those that went into a backlog.
         """
         free, deferred = list[Offset](), list[Offset]()
-        queues, backlogs = self._queues, self._backlogs.by_key
+        queues = self._queues
+        backlogs = self._backlogs.by_key
         for offset, key in enumerate(keys, first):
             if key not in backlogs:
                 if key is None or offset in expired:
@@ -87,7 +88,10 @@ class KeyOrder:
 
     def finish(self, spans: Iterable[Span]) -> list[Offset]:
         """Remove finished records from their queues, and return the offsets of the records that become heads in their place."""
-        successors, queues, heads, backlogs = [], self._queues, self._keys_of_heads, self._backlogs.by_key
+        successors = []
+        queues = self._queues
+        heads = self._keys_of_heads
+        backlogs = self._backlogs.by_key
         for offset in chain.from_iterable(starmap(range, spans)):
             if (key := heads.pop(offset, None)) is None:
                 continue
@@ -109,10 +113,10 @@ class KeyOrder:
 
     def longest_queues(self, count: int) -> list[tuple[bytes, Offset, int]]:
         """Return (key, offset of its head, number of waiting records) for the `count` keys with the most waiting records."""
-        deferred = {key: one.count for key, one in self._backlogs.by_key.items()}
+        deferred = {key: backlog.count for key, backlog in self._backlogs.by_key.items()}
         queues = [(key, queue[0], len(queue) - 1 + deferred.get(key, 0)) for key, queue in self._queues.items()]
         return [
             (key if len(key) < KEY_BYTES_MAX else key[:-DIGEST_BYTES], head, waiting)
-            for key, head, waiting in nlargest(count, queues, key=lambda one: one[2])
+            for key, head, waiting in nlargest(count, queues, key=lambda entry: entry[2])
             if waiting
         ]

@@ -56,5 +56,7 @@ def letter(
     headers = tuple((PREFIX + name, str(value).encode()) for name, value in context.items())
     if record is None:
         return Record(timestamp=wall_ms, headers=headers)
-    own = tuple(header for header in record.headers if not header[0].startswith(PREFIX))  # it may be a dead-letter record
-    return Record(timestamp=wall_ms, key=record.key, value=record.value, headers=own + headers)
+    original_headers = tuple(
+        header for header in record.headers if not header[0].startswith(PREFIX)
+    )  # it may be a dead-letter record
+    return Record(timestamp=wall_ms, key=record.key, value=record.value, headers=original_headers + headers)

@@ -20,9 +20,13 @@ def deliveries_of(progress: pb.Progress, config: ShareConfig, *, now: float, wal
     If the group keeps locks, unexpired locks are inherited. Other locked records become available.
     """
     deliveries = Deliveries(config, progress.end_offset)
-    deliveries.accepted, deliveries.expired, deliveries.failed = progress.accepted, progress.expired, progress.failed
-    deliveries.deleted, deliveries.deleted_at_ms = progress.deleted, progress.deleted_at_ms
-    deliveries.reached_offset, deliveries.position_id = progress.reached_offset, progress.position_id
+    deliveries.accepted = progress.accepted
+    deliveries.expired = progress.expired
+    deliveries.failed = progress.failed
+    deliveries.deleted = progress.deleted
+    deliveries.deleted_at_ms = progress.deleted_at_ms
+    deliveries.reached_offset = progress.reached_offset
+    deliveries.position_id = progress.position_id
     for first, end, state in states_in(progress, Moment(now, max(wall_ms, progress.stored_at_ms))):
         match state:
             case Lock() if config.keeps_locks and state.until > now:
@@ -37,9 +41,9 @@ def deliveries_of(progress: pb.Progress, config: ShareConfig, *, now: float, wal
                 deliveries.available.add(first, end, state)
     for first, end, number, _ in ranges_in(progress.replays, 0):
         deliveries.replays.add(first, end, number)
-    for one in progress.backlogs:
-        backlog = Backlog(one.first, one.end, one.count, one.is_cut)
-        deliveries.backlogs.by_key[one.key] = deliveries.backlogs.due[one.key] = backlog
+    for stored in progress.backlogs:
+        backlog = Backlog(stored.first, stored.end, stored.count, stored.is_cut)
+        deliveries.backlogs.by_key[stored.key] = deliveries.backlogs.due[stored.key] = backlog
     return deliveries
 
 
@@ -48,9 +52,9 @@ def held_spans(deliveries: Deliveries, first: int = 0, end: int = INFINITY) -> l
 
     Expired records are left out, because they may never have been heads.
     """
-    failed = [one[:2] for one in deliveries.archiving.within(first, end) if one[2].cause is not Cause.EXPIRED]
-    locked = [one[:2] for one in deliveries.locked.within(first, end)]
-    return sorted(failed + locked + [one[:2] for one in deliveries.backing_off.within(first, end)])
+    failed = [archived[:2] for archived in deliveries.archiving.within(first, end) if archived[2].cause is not Cause.EXPIRED]
+    locked = [held_range[:2] for held_range in deliveries.locked.within(first, end)]
+    return sorted(failed + locked + [paused[:2] for paused in deliveries.backing_off.within(first, end)])
 
 
 def hold_keys(deliveries: Deliveries, contents: Contents) -> None:

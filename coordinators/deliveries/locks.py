@@ -28,21 +28,22 @@ class Locks:
 
     def within(self, first: Offset, end: Offset) -> list[Held]:
         """Return the locked ranges of all members between `first` and `end`. They are not sorted by offset."""
-        return [one for held in self.by_member.values() for one in held.within(first, end)]
+        return [locked for ranges in self.by_member.values() for locked in ranges.within(first, end)]
 
     def add(self, spans: Sequence[Span], lock: Lock) -> None:
-        if (held := self.by_member.get(lock.member_id)) is None:
-            held = self.by_member[lock.member_id] = Ranges()
-        self.size -= held.size
-        held.add_all(spans, lock)
-        self.size += held.size
+        ranges = self.by_member.get(lock.member_id)
+        if ranges is None:
+            ranges = self.by_member[lock.member_id] = Ranges()
+        self.size -= ranges.size
+        ranges.add_all(spans, lock)
+        self.size += ranges.size
 
     def take(self, member_id: str, first: Offset, end: Offset) -> list[Held]:
         """Remove a member's locks between `first` and `end`, and return them."""
-        held = self.of(member_id)
-        self.size -= held.size
-        taken = held.take(first, end)
-        self.size += held.size
-        if not held.size:
+        ranges = self.of(member_id)
+        self.size -= ranges.size
+        taken = ranges.take(first, end)
+        self.size += ranges.size
+        if not ranges.size:
             self.by_member.pop(member_id, None)
         return taken

@@ -20,5 +20,5 @@ def uncounted_losses(progress: pb.Progress, log_start_offset: Offset, wall_ms: i
         if not isinstance(state, Failure) and not (isinstance(state, Lock) and state.until > 0.0)
     )
     # Only the log knows where the records of a backlog are. Those that cannot fit into the rest of its range are lost.
-    of_keys = sum(max(0, one.count - max(0, one.end - log_start_offset)) for one in progress.backlogs)
-    return listed + of_keys + max(0, log_start_offset - progress.end_offset)
+    in_backlogs = sum(max(0, backlog.count - max(0, backlog.end - log_start_offset)) for backlog in progress.backlogs)
+    return listed + in_backlogs + max(0, log_start_offset - progress.end_offset)

@@ -49,7 +49,7 @@ def progress_of(deliveries: Deliveries, leader_epoch: LeaderEpoch, moment: Momen
     """Return a full snapshot of the deliveries, for storing at the coordinator."""
     progress = _totals(deliveries, leader_epoch, moment, deliveries.backlogs.by_key)
     _put_states(progress, deliveries, moment, with_locks=with_locks)
-    _put(progress.replays, [(*one, 0) for one in deliveries.replays], 0)
+    _put_rows(progress.replays, [(*replay, 0) for replay in deliveries.replays], 0)
     return progress
 
 
@@ -57,7 +57,7 @@ def change_of(deliveries: Deliveries, leader_epoch: LeaderEpoch, moment: Moment,
     """Return what has changed in the deliveries since they were last sent to the coordinator."""
     assert deliveries.steps is not None
     steps = [
-        _step(state.deliveries if isinstance(state, Lock) and not with_locks else state, spans, moment)
+        _encode_step(state.deliveries if isinstance(state, Lock) and not with_locks else state, spans, moment)
         for state, spans in deliveries.steps
     ]
     totals = _totals(deliveries, leader_epoch, moment, deliveries.backlogs.changed)
@@ -80,7 +80,8 @@ def _totals(deliveries: Deliveries, leader_epoch: LeaderEpoch, moment: Moment, b
         position_id=deliveries.position_id,
         reached_offset=deliveries.reached_offset,
         backlogs=[
-            pb.Backlog(key=key, first=of.first, end=of.end, count=of.count, is_cut=of.is_cut) for key, of in backlogs.items()
+            pb.Backlog(key=key, first=backlog.first, end=backlog.end, count=backlog.count, is_cut=backlog.is_cut)
+            for key, backlog in backlogs.items()
         ],
     )
 
@@ -97,11 +98,12 @@ def folded(progress: pb.Progress, changes: Sequence[pb.Change]) -> pb.Progress:
         return progress
     totals = changes[-1].totals
     moment = Moment(0.0, totals.stored_at_ms)
-    states, backlogs = states_in(progress, moment), {one.key: one for one in progress.backlogs}
+    states = states_in(progress, moment)
+    backlogs = {backlog.key: backlog for backlog in progress.backlogs}
     if totals.end_offset > progress.end_offset:
         states.add(progress.end_offset, totals.end_offset, 0)
     for change in changes:
-        backlogs |= {one.key: one for one in change.totals.backlogs}
+        backlogs |= {backlog.key: backlog for backlog in change.totals.backlogs}
         for step in change.steps:
             _apply(states, step, moment)
     return _assembled(totals, totals.end_offset, states, backlogs.values(), progress.replays)
@@ -111,19 +113,20 @@ def truncated(progress: pb.Progress, end_offset: Offset) -> pb.Progress:
     """Return the progress without the offsets from `end_offset` on, for a log that has lost these records."""
     if end_offset >= progress.end_offset:
         return progress
-    states, replays = states_in(progress, Moment(0.0, progress.stored_at_ms)), pb.Ranges()
+    states = states_in(progress, Moment(0.0, progress.stored_at_ms))
+    replays = pb.Ranges()
     states.take(end_offset, INFINITY)
-    kept = [one for one in ranges_in(progress.replays, 0) if one[0] < end_offset]
-    _put(replays, [(first, min(end, end_offset), number, 0) for first, end, number, _ in kept], 0)
+    kept_replays = [row for row in ranges_in(progress.replays, 0) if row[0] < end_offset]
+    _put_rows(replays, [(first, min(end, end_offset), number, 0) for first, end, number, _ in kept_replays], 0)
     backlogs = [
         pb.Backlog(
-            key=one.key,
-            first=one.first,
-            end=min(one.end, end_offset),
-            count=min(one.count, end_offset - one.first),
-            is_cut=one.is_cut,
+            key=backlog.key,
+            first=backlog.first,
+            end=min(backlog.end, end_offset),
+            count=min(backlog.count, end_offset - backlog.first),
+            is_cut=backlog.is_cut,
         )
-        for one in progress.backlogs
+        for backlog in progress.backlogs
     ]
     return _assembled(progress, end_offset, states, backlogs, replays)
 
@@ -135,7 +138,7 @@ def without_backlogs(progress: pb.Progress) -> pb.Progress:
     """
     if not progress.backlogs:
         return progress
-    first = min(one.first for one in progress.backlogs)
+    first = min(backlog.first for backlog in progress.backlogs)
     states = states_in(progress, Moment(0.0, progress.stored_at_ms))
     later = states.take(first, INFINITY)
     end_offset = max([end for _, end, state in later if state != 0], default=first)
@@ -152,12 +155,12 @@ def _assembled(
     totals: pb.Progress, end_offset: Offset, states: Ranges[State], backlogs: Iterable[pb.Backlog], replays: pb.Ranges
 ) -> pb.Progress:
     """Build a progress from states, backlogs and replays, with the counters of `totals`."""
-    kept = [one for one in backlogs if one.first < one.end]
+    open_backlogs = [backlog for backlog in backlogs if backlog.first < backlog.end]
     progress = pb.Progress(
-        start_offset=min([*states.firsts[:1], *(one.first for one in kept), end_offset]),
+        start_offset=min([*states.firsts[:1], *(backlog.first for backlog in open_backlogs), end_offset]),
         end_offset=end_offset,
-        unfinished=states.size + sum(one.count for one in kept),
-        backlogs=kept,
+        unfinished=states.size + sum(backlog.count for backlog in open_backlogs),
+        backlogs=open_backlogs,
         replays=replays,
         reached_offset=min(totals.reached_offset, end_offset),
     )
@@ -172,15 +175,16 @@ def _assembled(
 
 def states_in(progress: pb.Progress, moment: Moment) -> Ranges[State]:
     """Decode the state of each unfinished offset in a stored progress, except for those in backlogs."""
-    start, stored_at_ms = progress.start_offset, progress.stored_at_ms
-    found: list[tuple[Offset, Offset, State]] = [one[:3] for one in ranges_in(progress.deliverable, start)]
+    start = progress.start_offset
+    stored_at_ms = progress.stored_at_ms
+    state_ranges: list[tuple[Offset, Offset, State]] = [row[:3] for row in ranges_in(progress.deliverable, start)]
     for first, end, count, left_ms in ranges_in(progress.backing_off, start):
-        found.append((first, end, Pause(count, moment.loaded(stored_at_ms + left_ms))))
+        state_ranges.append((first, end, Pause(count, moment.loaded(stored_at_ms + left_ms))))
     for first, end, count, cause in ranges_in(progress.archiving, start):
-        found.append((first, end, Failure(count, Cause(cause))))
+        state_ranges.append((first, end, Failure(count, Cause(cause))))
     states = Ranges[State]()
-    for one in sorted(found, key=itemgetter(0)):
-        states.add(*one)
+    for state_range in sorted(state_ranges, key=itemgetter(0)):
+        states.add(*state_range)
     for step in progress.locks:
         _apply(states, step, moment)
     return states
@@ -205,13 +209,13 @@ def _put_states(
             pauses.append((first, end, state.deliveries, max(0, moment.stored(state.until) - moment.wall_ms)))
         else:
             failures.append((first, end, state.deliveries, state.cause))
-    _put(progress.deliverable, deliverable, progress.start_offset)
-    _put(progress.backing_off, pauses, progress.start_offset)
-    _put(progress.archiving, failures, progress.start_offset)
-    progress.locks.extend([_step(lock, spans, moment) for lock, spans in locks.items()])
+    _put_rows(progress.deliverable, deliverable, progress.start_offset)
+    _put_rows(progress.backing_off, pauses, progress.start_offset)
+    _put_rows(progress.archiving, failures, progress.start_offset)
+    progress.locks.extend([_encode_step(lock, spans, moment) for lock, spans in locks.items()])
 
 
-def _put(stored: pb.Ranges, rows: Sequence[Row], start: Offset) -> None:
+def _put_rows(stored: pb.Ranges, rows: Sequence[Row], start: Offset) -> None:
     """Append rows to a stored list of ranges, with offsets relative to `start`."""
     if rows:
         stored.firsts.extend([row[0] - start for row in rows])
@@ -231,19 +235,26 @@ def ranges_in(stored: pb.Ranges, start: Offset) -> Iterator[Row]:
 # --- steps
 
 
-def _step(state: State | None, spans: Sequence[Span], moment: Moment) -> pb.Step:
+def _encode_step(state: State | None, spans: Sequence[Span], moment: Moment) -> pb.Step:
     """Encode that these offsets enter a state. A state of None means that they are finished."""
     step = pb.Step(firsts=[first for first, _ in spans], lengths=[end - first for first, end in spans])
     match state:
         case int():
-            step.state, step.delivery_count = pb.Step.DELIVERABLE, state
+            step.state = pb.Step.DELIVERABLE
+            step.delivery_count = state
         case Lock():
-            step.state, step.delivery_count, step.member_id = pb.Step.LOCKED, state.deliveries, state.member_id
+            step.state = pb.Step.LOCKED
+            step.delivery_count = state.deliveries
+            step.member_id = state.member_id
             step.since_ms, step.until_ms = moment.stored(state.since), moment.stored(state.until)
         case Pause():
-            step.state, step.delivery_count, step.until_ms = pb.Step.BACKING_OFF, state.deliveries, moment.stored(state.until)
+            step.state = pb.Step.BACKING_OFF
+            step.delivery_count = state.deliveries
+            step.until_ms = moment.stored(state.until)
         case Failure():
-            step.state, step.delivery_count, step.cause = pb.Step.ARCHIVING, state.deliveries, state.cause
+            step.state = pb.Step.ARCHIVING
+            step.delivery_count = state.deliveries
+            step.cause = state.cause
     return step
 
 

@@ -33,22 +33,23 @@ class Ranges(Generic[V]):
     def add(self, first: Offset, end: Offset, value: V) -> None:
         """Map a range of offsets to a value. None of the offsets may be present yet."""
         firsts, ends, values = self.firsts, self.ends, self.values
-        at = bisect_left(firsts, first)
-        end_before, first_after = ends[at - 1] if at else -1, firsts[at] if at < len(firsts) else INFINITY
+        index = bisect_left(firsts, first)
+        end_before = ends[index - 1] if index else -1
+        first_after = firsts[index] if index < len(firsts) else INFINITY
         assert end_before <= first < end <= first_after, (end_before, first, end, first_after)
         self.size += end - first
-        joins_before = end_before == first and values[at - 1] == value
-        if first_after == end and values[at] == value:
+        joins_before = end_before == first and values[index - 1] == value
+        if first_after == end and values[index] == value:
             if joins_before:
-                del firsts[at], ends[at - 1], values[at]
+                del firsts[index], ends[index - 1], values[index]
             else:
-                firsts[at] = first
+                firsts[index] = first
         elif joins_before:
-            ends[at - 1] = end
+            ends[index - 1] = end
         else:
-            firsts.insert(at, first)
-            ends.insert(at, end)
-            values.insert(at, value)
+            firsts.insert(index, first)
+            ends.insert(index, end)
+            values.insert(index, value)
 
     def add_all(self, spans: Sequence[Span], value: V) -> None:
         """Map several ranges to the same value. They must be ascending, must not touch each other, and must be new."""
@@ -75,7 +76,7 @@ class Ranges(Generic[V]):
                     end = low + count
                     break
                 count -= high - low
-        return [one[:2] for one in self.take(first, end)]
+        return [taken[:2] for taken in self.take(first, end)]
 
     def take(self, first: Offset, end: Offset) -> list[tuple[Offset, Offset, V]]:
         """Remove the offsets from `first` to `end`, and return the ranges that were present, with their values."""
@@ -105,13 +106,13 @@ class Ranges(Generic[V]):
 
     def value_of(self, first: Offset, end: Offset) -> V | None:
         """Return the value of the one range that contains all offsets from `first` to `end`, or None if no range does."""
-        at = bisect_right(self.firsts, first) - 1
-        return self.values[at] if at >= 0 and first < end <= self.ends[at] else None
+        index = bisect_right(self.firsts, first) - 1
+        return self.values[index] if index >= 0 and first < end <= self.ends[index] else None
 
     def range_at(self, offset: Offset) -> tuple[V, Offset]:
         """Return the value and the end of the range that contains `offset`, which must be present."""
-        at = bisect_right(self.ends, offset)
-        return self.values[at], self.ends[at]
+        index = bisect_right(self.ends, offset)
+        return self.values[index], self.ends[index]
 
     def run_from(self, first: Offset, end: Offset) -> tuple[V, Offset] | None:
         """Return the first value between `first` and `end`, and the offset at which its run of ranges ends.
@@ -121,13 +122,13 @@ class Ranges(Generic[V]):
         low, high = bisect_right(self.ends, first), bisect_left(self.firsts, end)
         if low >= high:
             return None
-        value, equal = next(groupby(self.values[low:high]))
-        return value, min(end, self.ends[low + len(list(equal)) - 1])
+        value, equal_values = next(groupby(self.values[low:high]))
+        return value, min(end, self.ends[low + len(list(equal_values)) - 1])
 
     def first_from(self, offset: Offset) -> Offset | None:
         """Return the lowest present offset that is at least `offset`, or None."""
-        at = bisect_right(self.ends, offset)
-        return max(offset, self.firsts[at]) if at < len(self.firsts) else None
+        index = bisect_right(self.ends, offset)
+        return max(offset, self.firsts[index]) if index < len(self.firsts) else None
 
 
 def spans_of(offsets: Sequence[Offset]) -> list[Span]:

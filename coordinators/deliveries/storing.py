@@ -34,24 +34,27 @@ class Storing:
                 request.change.CopyFrom(change)
             else:
                 request.progress.CopyFrom(progress_of(deliveries, request.leader_epoch, moment, with_locks=with_locks))
-                self._changes_left, self._bytes_left = CHANGES_MAX, CHANGED_BYTES_PER_BYTE * request.progress.ByteSize()
-            deliveries.steps, deliveries.backlogs.changed = [], {}
+                self._changes_left = CHANGES_MAX
+                self._bytes_left = CHANGED_BYTES_PER_BYTE * request.progress.ByteSize()
+            deliveries.steps = []
+            deliveries.backlogs.changed = {}
         request.version = self.sent_version = deliveries.version
 
     def _change(self, deliveries: Deliveries, leader_epoch: LeaderEpoch, moment: Moment, with_locks: bool) -> pb.Change | None:
         """Return the change since the stored version, or None if a full snapshot must be sent."""
-        is_known = self.sent_version == self.stored_version  # otherwise the last request got no response
-        if not self.has_level or not is_known or deliveries.steps is None or _is_small(deliveries, with_locks):
+        is_confirmed = self.sent_version == self.stored_version  # otherwise the last request got no response
+        if not self.has_level or not is_confirmed or deliveries.steps is None or _is_small(deliveries, with_locks):
             return None
         change = change_of(deliveries, leader_epoch, moment, with_locks=with_locks)
         change.previous_version = self.stored_version
         size = change.ByteSize()
-        self._changes_left, self._bytes_left = self._changes_left - 1, self._bytes_left - size
+        self._changes_left = self._changes_left - 1
+        self._bytes_left = self._bytes_left - size
         return change if min(self._changes_left, self._bytes_left, CHANGE_BYTES_MAX - size) >= 0 else None
 
 
 def _is_small(deliveries: Deliveries, with_locks: bool) -> bool:
     """Return whether the deliveries have so few ranges that they are always stored as a full snapshot."""
-    ranges = sum([len(one.firsts) for one in (*deliveries.sets, deliveries.replays)]) + deliveries.queued
-    named = len(deliveries.backlogs.by_key) + (len(deliveries.locked.by_member) if with_locks else 0)
-    return ranges + named * RANGES_OF_A_LOCK <= SMALL_RANGES_MAX
+    range_count = sum([len(range_map.firsts) for range_map in (*deliveries.sets, deliveries.replays)]) + deliveries.queued
+    named_count = len(deliveries.backlogs.by_key) + (len(deliveries.locked.by_member) if with_locks else 0)
+    return range_count + named_count * RANGES_OF_A_LOCK <= SMALL_RANGES_MAX

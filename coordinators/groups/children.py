@@ -50,5 +50,5 @@ class Children:
 
 def _shape(image: Image, topic: str) -> tuple[int, tuple[Step, ...]]:
     """Return the partition count and the growth steps of a topic."""
-    found = image.topics.get(topic)
-    return 0 if found is None else len(found.partitions), steps_of(image, topic)
+    topic_state = image.topics.get(topic)
+    return 0 if topic_state is None else len(topic_state.partitions), steps_of(image, topic)

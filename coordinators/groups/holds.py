@@ -43,22 +43,24 @@ class Holds:
             return frozenset()
         position = partial(self._position_of, group_id, topic)
         count = len(image.topics[topic].partitions)
-        possible = waiting_children(steps, position, count)
-        certain = possible and waiting_children(steps, position, count, waits_for_commits=False)
+        possibly_waiting = waiting_children(steps, position, count)
+        certainly_waiting = possibly_waiting and waiting_children(steps, position, count, waits_for_commits=False)
         wait = self._waits.pop((group_id, topic), None)
-        if certain == possible:
-            return certain
+        if certainly_waiting == possibly_waiting:
+            return certainly_waiting
         # A parent that is itself withheld does not show that the group is behind: the group could not have read it.
-        is_behind = any(step.parent(one) not in possible for step in steps for one in certain if one in step.children)
+        is_behind = any(
+            step.parent(child) not in possibly_waiting for step in steps for child in certainly_waiting if child in step.children
+        )
         if wait is not None and not wait.members.isdisjoint(members):
             ends_at = wait.ends_at
         elif is_behind:
-            return possible
+            return possibly_waiting
         else:
             ends_at = now + int(image.topic_configs[topic].get(GROWTH_WAIT, WAIT_MS)) / 1000
         if now >= ends_at or not is_behind:
             self._remember(group_id, topic, _Wait(ends_at, frozenset(members)))
-        return certain if now >= ends_at else possible
+        return certainly_waiting if now >= ends_at else possibly_waiting
 
     def _remember(self, group_id: str, topic: str, wait: _Wait) -> None:
         self._waits[group_id, topic] = wait

@@ -84,10 +84,10 @@ class Offsets:
         """
         if value is None or len(value) != STORED.size or value[:2] != STORED_HEAD or value[14:16] != STORED_EMPTY:
             return False
-        place = self._places.get(key[:-4])
-        if place is None or self._pending:
+        partitions = self._places.get(key[:-4])
+        if partitions is None or self._pending:
             return False
-        place[int.from_bytes(key[-4:], "big", signed=True)] = value
+        partitions[int.from_bytes(key[-4:], "big", signed=True)] = value
         return True
 
     def remember_place(self, key: bytes, record: OffsetCommit) -> None:
@@ -105,7 +105,7 @@ class Offsets:
             self._forget(record)
             return
         if self._pending:
-            self._pending.outdo(_place(record))
+            self._pending.outdo(_group_partition(record))
         self._put(record.group_id, record.topic, record.partition, _stored(record.committed))
 
     def replay_pending(self, producer_id: int, record: OffsetCommit) -> None:
@@ -114,14 +114,14 @@ class Offsets:
         if record.committed is None:
             self._forget(record)
             return
-        self._pending.add(producer_id, _place(record), _stored(record.committed))
+        self._pending.add(producer_id, _group_partition(record), _stored(record.committed))
         self._note_group(record.group_id)
 
     def end_transaction(self, producer_id: int, *, is_commit: bool) -> None:
         """Commit or discard the pending offsets of a producer whose transaction has ended."""
         self._places.clear()
-        for place, stored in self._pending.end(producer_id, is_commit=is_commit):
-            self._put(place.group_id, place.topic, place.partition, stored)
+        for group_partition, stored in self._pending.end(producer_id, is_commit=is_commit):
+            self._put(group_partition.group_id, group_partition.topic, group_partition.partition, stored)
 
     def _put(self, group_id: str, topic: str, partition: int, stored: Stored) -> None:
         topics = self._committed.get(group_id)
@@ -142,7 +142,7 @@ class Offsets:
     def _forget(self, record: OffsetCommit) -> None:
         self._places.clear()
         if self._pending:
-            self._pending.forget(_place(record))
+            self._pending.forget(_group_partition(record))
         topics = self._committed.get(record.group_id, {})
         partitions = topics.get(record.topic, {})
         partitions.pop(record.partition, None)
@@ -154,9 +154,9 @@ class Offsets:
     def on_loaded(self, now: float) -> None:
         """Start the retention timer, and drop the offsets of topics that were deleted while the shard had no coordinator."""
         self._places.clear()
-        named = {topic for topics in self._committed.values() for topic in topics}
-        named |= {place.topic for place in self._pending.places()}
-        self.drop_topics(sorted(topic for topic in named if topic not in self._context.image.topics))
+        topic_names = {topic for topics in self._committed.values() for topic in topics}
+        topic_names |= {pending.topic for pending in self._pending.places()}
+        self.drop_topics(sorted(topic for topic in topic_names if topic not in self._context.image.topics))
         self._context.timers.set(RETENTION, now + self._check_interval_s())
 
     # --- committing
@@ -177,10 +177,11 @@ class Offsets:
 
         An offset is skipped if members of the group read its topic here, or have committed at least as far here.
         """
-        group, held = self._context.groups.get(group_id), self._committed.get(group_id, {})
+        group = self._context.groups.get(group_id)
+        committed = self._committed.get(group_id, {})
         for topic, partition, offset, metadata in () if isinstance(group, ShareGroup) else offsets:
-            if group is None or group.is_empty or not _reads(group, topic):
-                stored = held.get(topic, {}).get(partition)
+            if group is None or group.is_empty or not _is_subscribed(group, topic):
+                stored = committed.get(topic, {}).get(partition)
                 copied = CommittedOffset(offset, COPIED, metadata, wall_ms, -1)
                 if stored is None or _replaces(copied, _committed(stored)):
                     self._context.journal.log(OffsetCommit(group_id, topic, partition, copied))
@@ -196,10 +197,12 @@ class Offsets:
         expire_ms: int,
     ) -> None:
         """Log each valid offset of a commit request, and reply. If `refused` is an error, the partitions get it instead."""
-        message, config = request.message, self._context.config_of(request.message.group_id)
+        message = request.message
+        config = self._context.config_of(request.message.group_id)
 
         def one(topic: str, item: requests.OffsetCommitTopicPartition | requests.TxnOffsetCommitTopicPartition) -> Body:
-            code, metadata = refused, item.committed_metadata or ""
+            code = refused
+            metadata = item.committed_metadata or ""
             if code is ErrorCode.none and _utf16_length(metadata) > config.offset_metadata_max_bytes:
                 code = ErrorCode.offset_metadata_too_large
             if code is ErrorCode.none:
@@ -207,7 +210,7 @@ class Offsets:
                 log(OffsetCommit(message.group_id, topic, item.partition_index, committed))
             return {"partition_index": item.partition_index, "error_code": code}
 
-        topics = [self._for_known(topic, request.version, one) for topic in message.topics]
+        topics = [self._handle_topic(topic, request.version, one) for topic in message.topics]
         self._context.journal.reply(request.waiter, {"topics": topics})
 
     def _transactional_refusal(self, request: Request[requests.TxnOffsetCommit]) -> ErrorCode:
@@ -234,8 +237,8 @@ class Offsets:
         if group is None:
             if message.generation_id_or_member_epoch < 0:
                 return ErrorCode.none
-            is_new = request.version >= GROUP_ID_NOT_FOUND_VERSION
-            return ErrorCode.group_id_not_found if is_new else ErrorCode.illegal_generation
+            has_not_found_code = request.version >= GROUP_ID_NOT_FOUND_VERSION
+            return ErrorCode.group_id_not_found if has_not_found_code else ErrorCode.illegal_generation
         try:
             group.check_commit(
                 member_id=message.member_id,
@@ -274,16 +277,17 @@ class Offsets:
         commits of its own in the topic.
         """
         partitions = self._committed.get(group_id, {}).get(topic, {})
-        if (stored := partitions.get(partition)) is None or (committed := _committed(stored)).offset < 0:
+        stored = partitions.get(partition)
+        if stored is None or (committed := _committed(stored)).offset < 0:
             return None
-        return committed.offset if committed.leader_epoch != GIVEN or _has_own(partitions) else None
+        return committed.offset if committed.leader_epoch != GIVEN or _has_own_commit(partitions) else None
 
     def in_topics(self, topics: Container[str]) -> dict[GroupPartition, int]:
         """Return the committed offsets of all groups in these topics."""
         return {
             GroupPartition(group_id, topic, partition): offset
-            for group_id, of_group in self._committed.items()
-            for topic, partitions in of_group.items()
+            for group_id, by_topic in self._committed.items()
+            for topic, partitions in by_topic.items()
             if topic in topics
             for partition, stored in partitions.items()
             if (offset := _committed(stored).offset) >= 0
@@ -326,13 +330,13 @@ class Offsets:
         name = self._name_of(topic, version)
         if name is None:
             unknown = {"error_code": ErrorCode.unknown_topic_id}
-            return _named(topic, "", [_offset_body(index, None) | unknown for index in topic.partition_indexes])
+            return _topic_body(topic, "", [_offset_body(index, None) | unknown for index in topic.partition_indexes])
         partitions = committed.get(name, {})
-        found = [
+        entries = [
             _offset_body(index, partitions.get(index), is_unstable=GroupPartition(group_id, name, index) in unstable)
             for index in topic.partition_indexes
         ]
-        return _named(topic, name, found)
+        return _topic_body(topic, name, entries)
 
     # --- deleting
 
@@ -349,12 +353,12 @@ class Offsets:
             raise ClusterError(ErrorCode.non_empty_group, f"group {message.group_id} has members of type {group.protocol_type!r}")
 
         def one(topic: str, item: requests.OffsetDeleteTopicPartition) -> Body:
-            code = ErrorCode.group_subscribed_to_topic if _reads(group, topic) else ErrorCode.none
-            if code is ErrorCode.none and self._has(GroupPartition(message.group_id, topic, item.partition_index)):
+            code = ErrorCode.group_subscribed_to_topic if _is_subscribed(group, topic) else ErrorCode.none
+            if code is ErrorCode.none and self._has_offset(GroupPartition(message.group_id, topic, item.partition_index)):
                 self._context.journal.log(OffsetCommit(message.group_id, topic, item.partition_index, None))
             return {"partition_index": item.partition_index, "error_code": code}
 
-        topics = [self._for_known(topic, request.version, one) for topic in message.topics]
+        topics = [self._handle_topic(topic, request.version, one) for topic in message.topics]
         self._context.journal.reply(request.waiter, {"error_code": ErrorCode.none, "topics": topics})
 
     def delete_group(self, group_id: str, waiter: Waiter) -> None:
@@ -362,16 +366,19 @@ class Offsets:
         group = self._existing(group_id)
         if not group.is_empty:
             raise ClusterError(ErrorCode.non_empty_group, f"group {group_id} is {group.state_name}, not empty")
-        for place in self._places_of(group_id):
-            self._context.journal.log(OffsetCommit(*place, None))
+        for group_partition in self._partitions_of(group_id):
+            self._context.journal.log(OffsetCommit(*group_partition, None))
         self._delete_empty(group)
         self._context.journal.reply(waiter, {"group_id": group_id, "error_code": ErrorCode.none})
 
-    def _has(self, place: GroupPartition) -> bool:
+    def _has_offset(self, group_partition: GroupPartition) -> bool:
         """Return whether a group has a committed or pending offset in a partition."""
-        return place.partition in self._committed.get(place.group_id, {}).get(place.topic, {}) or place in self._pending
+        return (
+            group_partition.partition in self._committed.get(group_partition.group_id, {}).get(group_partition.topic, {})
+            or group_partition in self._pending
+        )
 
-    def _places_of(self, group_id: str) -> list[GroupPartition]:
+    def _partitions_of(self, group_id: str) -> list[GroupPartition]:
         """Return the partitions in which a group has a committed or pending offset."""
         topics = self._committed.get(group_id, {})
         committed = [
@@ -393,20 +400,20 @@ class Offsets:
 
     def give_start(self, group_id: str, topic: str, partition: int) -> None:
         """Commit offset 0 for a group in a new partition, unless the group already has an offset there."""
-        if not self._has(GroupPartition(group_id, topic, partition)):
+        if not self._has_offset(GroupPartition(group_id, topic, partition)):
             given = CommittedOffset(0, GIVEN, "", self._context.image.time_ms, -1)
             self._context.journal.log(OffsetCommit(group_id, topic, partition, given))
 
     def drop_topics(self, topics: Collection[str]) -> None:
         """Delete the committed and pending offsets of all groups in these topics."""
-        doomed = [
+        deleted = [
             (group_id, topic, partition)
             for topic in topics
             for group_id, committed in self._committed.items()
             for partition in committed.get(topic, ())
         ]
-        doomed += [place for place in self._pending.places() if place.topic in topics]
-        for group_id, topic, partition in dict.fromkeys(doomed):
+        deleted += [pending for pending in self._pending.places() if pending.topic in topics]
+        for group_id, topic, partition in dict.fromkeys(deleted):
             self._context.journal.log(OffsetCommit(group_id, topic, partition, None))
 
     def on_timer(self, key: Key, now: float, wall_ms: int) -> None:
@@ -428,20 +435,20 @@ class Offsets:
     def _expire(self, group: Group, wall_ms: int) -> int:
         """Delete a group's expired offsets, and the group itself if nothing is left of it. Return the number of offsets."""
         committed = self._committed.get(group.group_id, {})
-        since = _counts_from(group)
+        retention_start = _retention_start(group)
         retention_ms = self._context.config_of(group.group_id).offsets_retention_minutes * 60_000
         expired = [
             (topic, partition)
             for topic, partitions in committed.items()
-            if since is not None and not _reads(group, topic)
+            if retention_start is not None and not _is_subscribed(group, topic)
             for partition, offset in ((partition, _committed(stored)) for partition, stored in partitions.items())
-            if _is_expired(offset, since(offset), retention_ms, wall_ms)
+            if _is_expired(offset, retention_start(offset), retention_ms, wall_ms)
             and GroupPartition(group.group_id, topic, partition) not in self._pending
         ]
         expired += [
             (topic, partition)
             for topic, partitions in committed.items()
-            if _reads(group, topic) and not _has_own(partitions)
+            if _is_subscribed(group, topic) and not _has_own_commit(partitions)
             for partition, stored in partitions.items()
             if wall_ms - _committed(stored).commit_timestamp_ms >= GIVEN_KEPT_MS
             and GroupPartition(group.group_id, topic, partition) not in self._pending
@@ -457,22 +464,22 @@ class Offsets:
 
     # --- topics of requests
 
-    def _for_known(self, topic: Any, version: int, one: Callable[[str, Any], Body]) -> Body:
+    def _handle_topic(self, topic: Any, version: int, handle: Callable[[str, Any], Body]) -> Body:
         """Return the response entry for a requested topic, with the handler's result for each partition that exists.
 
         The handler gets the topic's name and the requested partition. Unknown partitions get an error.
         """
         name = self._name_of(topic, version)
         if name is None:
-            return _named(topic, "", [_refused(item, ErrorCode.unknown_topic_id) for item in topic.partitions])
-        known = self._context.image.topics.get(name)
-        return _named(
+            return _topic_body(topic, "", [_error_body(item, ErrorCode.unknown_topic_id) for item in topic.partitions])
+        topic_state = self._context.image.topics.get(name)
+        return _topic_body(
             topic,
             name,
             [
-                one(name, item)
-                if known is not None and item.partition_index in known.partitions
-                else _refused(item, ErrorCode.unknown_topic_or_partition)
+                handle(name, item)
+                if topic_state is not None and item.partition_index in topic_state.partitions
+                else _error_body(item, ErrorCode.unknown_topic_or_partition)
                 for item in topic.partitions
             ],
         )
@@ -484,20 +491,20 @@ class Offsets:
         return self._context.image.topic_names.get(topic.topic_id)
 
 
-def _has_own(partitions: Partitions) -> bool:
+def _has_own_commit(partitions: Partitions) -> bool:
     """Return whether any of these offsets is a real commit, and not a start offset that the coordinator has given."""
     return any(_committed(stored).leader_epoch != GIVEN for stored in partitions.values())
 
 
-def _replaces(copied: CommittedOffset, held: CommittedOffset) -> bool:
+def _replaces(copied: CommittedOffset, stored: CommittedOffset) -> bool:
     """Return whether an offset that a mirror has copied should overwrite the stored one."""
-    if held.leader_epoch != COPIED:  # a consumer has committed it here
-        return copied.offset > held.offset
-    is_old = copied.commit_timestamp_ms - held.commit_timestamp_ms > RENEWED_AFTER_MS
-    return is_old or (copied.offset, copied.metadata) != (held.offset, held.metadata)
+    if stored.leader_epoch != COPIED:  # a consumer has committed it here
+        return copied.offset > stored.offset
+    is_old = copied.commit_timestamp_ms - stored.commit_timestamp_ms > RENEWED_AFTER_MS
+    return is_old or (copied.offset, copied.metadata) != (stored.offset, stored.metadata)
 
 
-def _named(topic: Any, name: str, partitions: list[Body]) -> Body:
+def _topic_body(topic: Any, name: str, partitions: list[Body]) -> Body:
     """Return the response entry for a topic, with its id if the requested topic has that field.
 
     OffsetDelete has no topic ids, and neither have the old versions of OffsetFetch for a single group.
@@ -506,7 +513,7 @@ def _named(topic: Any, name: str, partitions: list[Body]) -> Body:
     return {"name": name, **ids, "partitions": partitions}
 
 
-def _refused(item: Any, code: ErrorCode) -> Body:
+def _error_body(item: Any, code: ErrorCode) -> Body:
     return {"partition_index": item.partition_index, "error_code": code}
 
 
@@ -525,7 +532,7 @@ def _committed(stored: Stored) -> CommittedOffset:
     return CommittedOffset(offset, leader_epoch, "", commit_timestamp_ms, -1)
 
 
-def _place(record: OffsetCommit) -> GroupPartition:
+def _group_partition(record: OffsetCommit) -> GroupPartition:
     return GroupPartition(record.group_id, record.topic, record.partition)
 
 
@@ -534,15 +541,15 @@ def _offset_body(partition: int, stored: Stored | None, *, is_unstable: bool = F
 
     If a transaction may still change the offset (`is_unstable`), the entry has an error instead, and the client must retry.
     """
-    found: tuple[int, int, str] = (-1, -1, "")
+    fields: tuple[int, int, str] = (-1, -1, "")
     if stored is not None and not is_unstable:
         offset = _committed(stored)
-        found = (offset.offset, -1 if offset.leader_epoch in (COPIED, GIVEN) else offset.leader_epoch, offset.metadata)
+        fields = (offset.offset, -1 if offset.leader_epoch in (COPIED, GIVEN) else offset.leader_epoch, offset.metadata)
     return {
         "partition_index": partition,
-        "committed_offset": found[0],
-        "committed_leader_epoch": found[1],
-        "metadata": found[2],
+        "committed_offset": fields[0],
+        "committed_leader_epoch": fields[1],
+        "metadata": fields[2],
         "error_code": ErrorCode.unstable_offset_commit if is_unstable else ErrorCode.none,
     }
 
@@ -552,7 +559,7 @@ def _utf16_length(text: str) -> int:
     return len(text) + sum(char > "\uffff" for char in text) if not text.isascii() else len(text)
 
 
-def _reads(group: Group, topic: str) -> bool:
+def _is_subscribed(group: Group, topic: str) -> bool:
     """Return whether the group's members subscribe to a topic. Consumers with unknown subscriptions are assumed to."""
     topics = group.subscribed_topics()
     if topics is None:
@@ -560,7 +567,7 @@ def _reads(group: Group, topic: str) -> bool:
     return topic in topics
 
 
-def _counts_from(group: Group) -> Callable[[CommittedOffset], int] | None:
+def _retention_start(group: Group) -> Callable[[CommittedOffset], int] | None:
     """Return a function that gives the time, in ms, from which an offset's retention period runs (KIP-211).
 
     Return None while the group's offsets must not expire.

@@ -42,8 +42,8 @@ class PendingOffsets(Generic[StoredT]):
     def places(self, group_id: str | None = None) -> list[GroupPartition]:
         """Return the partitions that have a pending offset, in one group or in all groups."""
         producers = self._by_producer if group_id is None else self._producers.get(group_id, ())
-        found = {place: None for producer_id in producers for place in self._by_producer[producer_id]}
-        return [place for place in found if group_id in (None, place.group_id)]
+        partitions = {pending: None for producer_id in producers for pending in self._by_producer[producer_id]}
+        return [pending for pending in partitions if group_id in (None, pending.group_id)]
 
     def add(self, producer_id: int, place: GroupPartition, stored: StoredT) -> None:
         self._order += 1
@@ -64,7 +64,7 @@ class PendingOffsets(Generic[StoredT]):
         """Drop all pending offsets of a group's partition, because its offset was deleted."""
         for producer_id in list(self._producers.get(place.group_id, ())):
             offsets = self._by_producer[producer_id]
-            if offsets.pop(place, None) is not None and not any(one.group_id == place.group_id for one in offsets):
+            if offsets.pop(place, None) is not None and not any(pending.group_id == place.group_id for pending in offsets):
                 self._drop_group(place.group_id, producer_id)
             if not offsets:
                 del self._by_producer[producer_id]
@@ -72,12 +72,12 @@ class PendingOffsets(Generic[StoredT]):
     def end(self, producer_id: int, *, is_commit: bool) -> Iterator[tuple[GroupPartition, StoredT]]:
         """Remove the pending offsets of a producer whose transaction has ended, and yield those that take effect."""
         offsets = self._by_producer.pop(producer_id, {})
-        for group_id in {place.group_id: None for place in offsets}:
+        for group_id in {group_partition.group_id: None for group_partition in offsets}:
             self._drop_group(group_id, producer_id)
-        for place, (order, stored) in offsets.items():
+        for group_partition, (order, stored) in offsets.items():
             if is_commit and stored is not None:
-                self.outdo(place, before=order)
-                yield place, stored
+                self.outdo(group_partition, before=order)
+                yield group_partition, stored
 
     def _drop_group(self, group_id: str, producer_id: int) -> None:
         producers = self._producers.get(group_id, {})

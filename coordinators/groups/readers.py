@@ -39,7 +39,8 @@ def readers_of(context: Context, offsets: Offsets, group_id: str) -> Iterator[Re
 
     For a consumer group, only topics with committed offsets count, because some consumers keep their offsets elsewhere.
     """
-    topics, group = context.image.topics, context.groups.get(group_id)
+    topics = context.image.topics
+    group = context.groups.get(group_id)
     if isinstance(group, ShareGroup):
         yield from _share_readers(context, group)
     elif group is not None:
@@ -57,7 +58,8 @@ def _commits(offsets: Offsets, group_id: str, topic: Topic) -> list[Bookmark]:
 
 
 def _share_readers(context: Context, group: ShareGroup) -> Iterator[Reader]:
-    image, config = context.image, context.config_of(group.group_id).share
+    image = context.image
+    config = context.config_of(group.group_id).share
     names = group.subscribed_topics() | {image.topic_names.get(topic_id, "") for topic_id, _ in group.positions}
     for topic in [image.topics[name] for name in sorted(names) if name in image.topics]:
         yield Reader(
@@ -76,16 +78,17 @@ def _positions(group: ShareGroup, topic: Topic, *, begins_at_end: bool) -> list[
     A partition that was added after the group began is read from its start. If the group `begins_at_end`, other partitions
     without a position get no bookmark.
     """
-    held = {index: group.positions.get((topic.topic_id, index)) for index in topic.partitions}
+    positions = {index: group.positions.get((topic.topic_id, index)) for index in topic.partitions}
     added_from = min(
-        (one.stored.partition_count for one in held.values() if one and one.stored.partition_count), default=len(held)
+        (position.stored.partition_count for position in positions.values() if position and position.stored.partition_count),
+        default=len(positions),
     )
-    found = []
-    for index, one in held.items():
-        if one is not None and one.start_offset is not None:
-            found.append(Bookmark(index, one.totals.end_offset, Position(one.stored, list(one.changes))))
+    bookmarks = []
+    for index, position in positions.items():
+        if position is not None and position.start_offset is not None:
+            bookmarks.append(Bookmark(index, position.totals.end_offset, Position(position.stored, list(position.changes))))
         elif index >= added_from:
-            found.append(Bookmark(index, 0, Position(pb.Position(progress=pb.Progress()))))
+            bookmarks.append(Bookmark(index, 0, Position(pb.Position(progress=pb.Progress()))))
         elif not begins_at_end:
-            found.append(Bookmark(index, 0))
-    return found
+            bookmarks.append(Bookmark(index, 0))
+    return bookmarks

@@ -137,10 +137,10 @@ class GroupShard:
 
         Raises UNKNOWN_SERVER_ERROR if the member's metadata is far larger than a record may be.
         """
-        offered = sum(len(protocol.metadata) for protocol in request.message.protocols)
-        if offered > OFFERED_RECORDS_MAX * self._context.record_bytes_max:
+        metadata_bytes = sum(len(protocol.metadata) for protocol in request.message.protocols)
+        if metadata_bytes > OFFERED_RECORDS_MAX * self._context.record_bytes_max:
             # Each member's metadata stays in memory, so without a limit clients could exhaust it.
-            raise ClusterError(ErrorCode.unknown_server_error, f"{offered} bytes of metadata in all protocols of a member")
+            raise ClusterError(ErrorCode.unknown_server_error, f"{metadata_bytes} bytes of metadata in all protocols of a member")
         if self._consumer.takes(request):
             self._consumer.classic_members.join(request, now)
         else:
@@ -229,7 +229,9 @@ class GroupShard:
     @decides
     def copy_positions(self, group_id: str, offsets: Iterable[CopiedOffset], waiter: Waiter) -> None:
         """Store the start offsets that a mirror has copied from a share group of its source cluster."""
-        self._positions.copy(group_id, {TopicPartition(one.topic, one.partition): one.offset for one in offsets}, waiter)
+        self._positions.copy(
+            group_id, {TopicPartition(copied.topic, copied.partition): copied.offset for copied in offsets}, waiter
+        )
 
     def positions_in(self, topics: Collection[str]) -> Mapping[pending_offsets.GroupPartition, int]:
         """Return the start offsets of all share groups in these topics."""
@@ -297,13 +299,13 @@ class GroupShard:
         `deleted` names these topics, which may already exist again. A consumer group notices new topics at the next heartbeat of
         any member.
         """
-        old, self._context.image = self._context.image, image
+        old_image, self._context.image = self._context.image, image
         if deleted:
             self._offsets.drop_topics(deleted)
             self._positions.drop_deleted_topics()
-        if image.level < old.level:
+        if image.level < old_image.level:
             self._positions.fit_level()
-        if self._children.follow(old):
+        if self._children.follow(old_image):
             self._classic.on_growth(now)
 
     def postpone(self, seconds: float) -> None:
@@ -317,7 +319,7 @@ class GroupShard:
     @decides
     def tick(self, now: float, wall_ms: int) -> None:
         """Run the expired timers: member sessions, rebalance timeouts, offset retention and dead-letter reminders."""
-        parts = {"classic": self._classic.on_timer, "consumer": self._consumer.on_timer, "offsets": self._offsets.on_timer}
-        parts |= {SHARE: self._share.on_timer, LETTERS: self._positions.on_timer}
+        handlers = {"classic": self._classic.on_timer, "consumer": self._consumer.on_timer, "offsets": self._offsets.on_timer}
+        handlers |= {SHARE: self._share.on_timer, LETTERS: self._positions.on_timer}
         while (key := self._context.timers.due(now)) is not None:
-            parts[str(key[0])](key, now, wall_ms)
+            handlers[str(key[0])](key, now, wall_ms)

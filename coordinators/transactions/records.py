@@ -92,10 +92,13 @@ def _decode_value(value: bytes) -> Transaction:
     if not 0 <= version <= VALUE_VERSION_MAX:
         raise CorruptRecord(f"transaction of version {version}: this node reads versions 0 to {VALUE_VERSION_MAX}")
     flexible = version >= FLEXIBLE_VERSION
-    producer_id, epoch = cursor.int64("producer id"), cursor.int16("epoch")
-    timeout_ms, state = cursor.int32("timeout"), TransactionState(cursor.int8("state"))
+    producer_id = cursor.int64("producer id")
+    epoch = cursor.int16("epoch")
+    timeout_ms = cursor.int32("timeout")
+    state = TransactionState(cursor.int8("state"))
     partitions = frozenset(_decode_partitions(cursor, flexible))
-    update_ms, start_ms = cursor.int64("last update"), cursor.int64("start")
+    update_ms = cursor.int64("last update")
+    start_ms = cursor.int64("start")
     tags = _decode_tags(cursor) if flexible else {}
     cursor.finish()
     return Transaction(
@@ -113,8 +116,8 @@ def _decode_value(value: bytes) -> Transaction:
 
 
 def _decode_partitions(cursor: Cursor, flexible: bool) -> Iterator[TopicPartition]:
-    topics = max(0, cursor.length(flexible=flexible, name="topics"))  # the array is null in the state Empty
-    for _ in range(cursor.claim_items(topics, 2, "topics")):
+    topic_count = max(0, cursor.length(flexible=flexible, name="topics"))  # the array is null in the state Empty
+    for _ in range(cursor.claim_items(topic_count, 2, "topics")):
         topic = cursor.required_text(flexible=flexible, name="topic")
         for _ in range(cursor.count(flexible=flexible, item_bytes_min=4, name="partitions")):
             yield TopicPartition(topic, cursor.int32("partition"))

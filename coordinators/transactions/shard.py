@@ -46,7 +46,7 @@ class TransactionShard:
 
     def __init__(self, config: Callable[[], TransactionConfig]) -> None:
         self._config = config
-        self._known: dict[str, Transaction] = {}  # by transactional id
+        self._transactions: dict[str, Transaction] = {}  # by transactional id
         self.journal: Journal[TransactionRecord] = Journal(encode_transaction, self._replay)
         self._timers = Timers()
         self._record_bytes_max = 1_000_000
@@ -69,14 +69,14 @@ class TransactionShard:
 
     def _replay(self, record: TransactionRecord) -> None:
         if record.transaction is None:
-            self._known.pop(record.transactional_id, None)
+            self._transactions.pop(record.transactional_id, None)
         else:
-            self._known[record.transactional_id] = record.transaction
+            self._transactions[record.transactional_id] = record.transaction
 
     @decides
     def on_loaded(self, _image: Image, now: float, wall_ms: int) -> None:
         """Resume work after loading: restart the timers, and request the markers of all ending transactions again."""
-        for transactional_id, transaction in sorted(self._known.items()):
+        for transactional_id, transaction in sorted(self._transactions.items()):
             self._watch(transactional_id, transaction, now, wall_ms)
             if transaction.state.is_ending:
                 self.journal.effect(EndDecided(transactional_id, transaction))
@@ -94,14 +94,14 @@ class TransactionShard:
     @property
     def names(self) -> Collection[str]:
         """The transactional ids in this shard."""
-        return self._known.keys()
+        return self._transactions.keys()
 
     # --- InitProducerId
 
     def needs_producer_id_to_begin(self, requested: Requested) -> bool:
         """Return whether `init_producer` needs an unused producer id, which the caller must then obtain first."""
-        known = self._known.get(requested.transactional_id)
-        return known is None or (known.state.is_idle and known.is_exhausted)
+        transaction = self._transactions.get(requested.transactional_id)
+        return transaction is None or (transaction.state.is_idle and transaction.is_exhausted)
 
     @decides
     def init_producer(self, requested: Requested, *, timeout_ms: int, spare_id: int | None, wall_ms: int) -> None:
@@ -110,37 +110,38 @@ class TransactionShard:
         If a transaction is open, abort it and reply CONCURRENT_TRANSACTIONS, so that the client retries. `spare_id` is an unused
         producer id, for a transactional id that is new or has exhausted its epochs.
         """
-        most = self._config().timeout_max_ms
-        if not 0 < timeout_ms <= most:
+        timeout_max_ms = self._config().timeout_max_ms
+        if not 0 < timeout_ms <= timeout_max_ms:
             raise ClusterError(
-                ErrorCode.invalid_transaction_timeout, f"a transaction timeout of {timeout_ms} ms; allowed are 1 to {most}"
+                ErrorCode.invalid_transaction_timeout,
+                f"a transaction timeout of {timeout_ms} ms; allowed are 1 to {timeout_max_ms}",
             )
-        known = self._known.get(requested.transactional_id, NEW)
+        transaction = self._transactions.get(requested.transactional_id, NEW)
         expected = requested.producer
-        if expected is not None and not _may_go_on(expected, known):
-            raise _fenced(requested, known)
-        if known.state.is_ending:
-            raise _busy(requested, known)
-        if known.state is TransactionState.ONGOING:
-            self._fence(requested, known, wall_ms)
+        if expected is not None and not _is_valid_producer_id(expected, transaction):
+            raise _fenced_error(requested, transaction)
+        if transaction.state.is_ending:
+            raise _concurrent_error(requested, transaction)
+        if transaction.state is TransactionState.ONGOING:
+            self._fence(requested, transaction, wall_ms)
             return
-        producer, last_epoch = _next_producer(requested, known, spare_id)
-        self._log(requested, known.initialized(producer, last_epoch=last_epoch, timeout_ms=timeout_ms, wall_ms=wall_ms))
+        producer, last_epoch = _next_producer(requested, transaction, spare_id)
+        self._log(requested, transaction.initialized(producer, last_epoch=last_epoch, timeout_ms=timeout_ms, wall_ms=wall_ms))
         self.journal.reply(requested.waiter, {"producer_id": producer.producer_id, "producer_epoch": producer.epoch})
 
-    def _fence(self, requested: Requested, known: Transaction, wall_ms: int) -> None:
+    def _fence(self, requested: Requested, transaction: Transaction, wall_ms: int) -> None:
         """Abort the open transaction of the previous producer, and reply that the new producer must retry InitProducerId."""
-        if requested.producer is not None and requested.producer.epoch != known.epoch:
-            raise _fenced(requested, known)
-        self._abort(requested.transactional_id, known, wall_ms, "another producer begins to use the transactional id")
+        if requested.producer is not None and requested.producer.epoch != transaction.epoch:
+            raise _fenced_error(requested, transaction)
+        self._abort(requested.transactional_id, transaction, wall_ms, "another producer begins to use the transactional id")
         self.journal.reply(requested.waiter, {"error_code": ErrorCode.concurrent_transactions})
 
-    def _abort(self, transactional_id: str, known: Transaction, wall_ms: int, reason: str) -> None:
+    def _abort(self, transactional_id: str, txn: Transaction, wall_ms: int, reason: str) -> None:
         """Abort an open transaction on the coordinator's initiative, and fence its producer."""
-        self._end_with(
+        self._log_decision(
             transactional_id,
-            known.fenced(wall_ms),
-            f"the transaction of {transactional_id!r} is aborted, and its producer {known.producer_id} in epoch {known.epoch} "
+            txn.fenced(wall_ms),
+            f"the transaction of {transactional_id!r} is aborted, and its producer {txn.producer_id} in epoch {txn.epoch} "
             f"is fenced: {reason}",
         )
 
@@ -152,15 +153,15 @@ class TransactionShard:
 
         This serves AddPartitionsToTxn, and AddOffsetsToTxn with the partition that stores the group's offsets.
         """
-        known = self._existing(requested)
-        if known.state.is_ending:  # check this first: the producer may already use its next producer id (KIP-890)
-            raise _busy(requested, known)
-        self._check_producer(requested, known)
-        if known.state is not TransactionState.ONGOING or not known.partitions.issuperset(partitions):
-            extended = known.extended(frozenset(partitions), wall_ms)
+        transaction = self._existing(requested)
+        if transaction.state.is_ending:  # check this first: the producer may already use its next producer id (KIP-890)
+            raise _concurrent_error(requested, transaction)
+        self._check_producer(requested, transaction)
+        if transaction.state is not TransactionState.ONGOING or not transaction.partitions.issuperset(partitions):
+            extended = transaction.extended(frozenset(partitions), wall_ms)
             self._check_size(requested, extended)
             self._log(requested, extended)
-            if known.state is not TransactionState.ONGOING:
+            if transaction.state is not TransactionState.ONGOING:
                 self._watch(requested.transactional_id, extended, now, wall_ms)
         self.journal.reply(requested.waiter, {"error_code": ErrorCode.none})
 
@@ -170,14 +171,14 @@ class TransactionShard:
 
         A leader requests this before it appends the first batch of a transaction (KIP-890).
         """
-        known = self._existing(requested)
-        self._check_producer(requested, known)
-        if known.state.is_ending:
-            raise _busy(requested, known)
-        is_open = known.state is TransactionState.ONGOING
+        transaction = self._existing(requested)
+        self._check_producer(requested, transaction)
+        if transaction.state.is_ending:
+            raise _concurrent_error(requested, transaction)
+        is_open = transaction.state is TransactionState.ONGOING
         codes = {
-            place: ErrorCode.none if is_open and place in known.partitions else ErrorCode.transaction_abortable
-            for place in partitions
+            partition: ErrorCode.none if is_open and partition in transaction.partitions else ErrorCode.transaction_abortable
+            for partition in partitions
         }
         self.journal.reply(requested.waiter, {"error_code": ErrorCode.none, "codes": codes})
 
@@ -196,8 +197,13 @@ class TransactionShard:
 
     def needs_producer_id_to_end(self, requested: Requested, client_version: int) -> bool:
         """Return whether `end` needs an unused producer id, because its epoch bump exhausts the current one."""
-        known = self._known.get(requested.transactional_id)
-        return client_version >= EPOCH_BUMPS_FROM and known is not None and not known.state.is_ending and known.is_exhausted
+        transaction = self._transactions.get(requested.transactional_id)
+        return (
+            client_version >= EPOCH_BUMPS_FROM
+            and transaction is not None
+            and not transaction.state.is_ending
+            and transaction.is_exhausted
+        )
 
     @decides
     def end(self, requested: Requested, *, is_commit: bool, client_version: int, spare_id: int | None, wall_ms: int) -> None:
@@ -206,31 +212,31 @@ class TransactionShard:
         A retry of a completed EndTxn gets the same response again. `spare_id` is an unused producer id, for when the epochs are
         exhausted.
         """
-        known = self._existing(requested)
-        is_repeat = _is_repeated_end(requested, known, client_version)
-        if known.state.is_ending:
-            raise self._too_early(requested, known, is_repeat, is_commit)
+        transaction = self._existing(requested)
+        is_repeat = _is_repeated_end(requested, transaction, client_version)
+        if transaction.state.is_ending:
+            raise self._error_while_ending(requested, transaction, is_repeat, is_commit)
         if not is_repeat:
-            self._check_producer(requested, known)
-        if known.state.is_complete and is_repeat:
-            if known.is_commit is not is_commit:
-                raise _misplaced(requested, known)
-            self._reply_end(requested, known)
+            self._check_producer(requested, transaction)
+        if transaction.state.is_complete and is_repeat:
+            if transaction.is_commit is not is_commit:
+                raise _misplaced(requested, transaction)
+            self._reply_end(requested, transaction)
             return
-        bumps = client_version >= EPOCH_BUMPS_FROM
-        if known.state is not TransactionState.ONGOING and (is_commit or not bumps):
-            raise _misplaced(requested, known)
+        bumps_epoch = client_version >= EPOCH_BUMPS_FROM
+        if transaction.state is not TransactionState.ONGOING and (is_commit or not bumps_epoch):
+            raise _misplaced(requested, transaction)
         next_id = NO_PRODUCER
-        if bumps and known.is_exhausted:
+        if bumps_epoch and transaction.is_exhausted:
             next_id = _checked_spare(requested, spare_id)
-        ended = known.ended(is_commit=is_commit, client_version=client_version, next_producer_id=next_id, wall_ms=wall_ms)
-        if known.state is TransactionState.ONGOING:
-            self._end_with(requested.transactional_id, ended)
+        ended = transaction.ended(is_commit=is_commit, client_version=client_version, next_producer_id=next_id, wall_ms=wall_ms)
+        if transaction.state is TransactionState.ONGOING:
+            self._log_decision(requested.transactional_id, ended)
         else:
-            self._end_nothing(requested, ended, wall_ms)
+            self._abort_empty(requested, ended, wall_ms)
         self._reply_end(requested, ended)
 
-    def _end_nothing(self, requested: Requested, ended: Transaction, wall_ms: int) -> None:
+    def _abort_empty(self, requested: Requested, ended: Transaction, wall_ms: int) -> None:
         """Log an abort and its completion at once, for a transaction that has no partitions.
 
         In version 2, a producer may abort without knowing whether a transaction has begun. That only raises its epoch.
@@ -239,23 +245,29 @@ class TransactionShard:
         self._log(requested, ended)
         self._log(requested, ended.completed(wall_ms))
 
-    def _too_early(self, requested: Requested, known: Transaction, is_repeat: bool, is_commit: bool) -> ClusterError:
+    def _error_while_ending(
+        self, requested: Requested, transaction: Transaction, is_repeat: bool, is_commit: bool
+    ) -> ClusterError:
         """Return the error for an EndTxn that arrives while the markers of the last decision are still being written.
 
         A retry gets CONCURRENT_TRANSACTIONS, as does the EndTxn of the next, possibly empty, transaction. A request for the
         opposite outcome gets INVALID_TXN_STATE. Raises if the request comes from another producer.
         """
-        successor = Producer(known.next_producer_id, 0)
-        if known.has_epoch_of_its_own and not is_repeat and requested.producer in (known.producer, successor):
-            return _busy(requested, known)
+        successor = Producer(transaction.next_producer_id, 0)
+        if transaction.has_epoch_of_its_own and not is_repeat and requested.producer in (transaction.producer, successor):
+            return _concurrent_error(requested, transaction)
         if not is_repeat:
-            self._check_producer(requested, known)
-        return _busy(requested, known) if known.is_commit is is_commit else _misplaced(requested, known)
+            self._check_producer(requested, transaction)
+        return (
+            _concurrent_error(requested, transaction)
+            if transaction.is_commit is is_commit
+            else _misplaced(requested, transaction)
+        )
 
-    def _end_with(self, transactional_id: str, ended: Transaction, reason: str = "") -> None:
+    def _log_decision(self, transactional_id: str, ended: Transaction, reason: str = "") -> None:
         """Log the decision to commit or abort, cancel the timeout, and request the markers."""
         self.journal.log(TransactionRecord(transactional_id, ended))
-        self._timers.cancel(_timeout_of(transactional_id))
+        self._timers.cancel(_timeout_key(transactional_id))
         self.journal.effect(EndDecided(transactional_id, ended, reason))
 
     def _reply_end(self, requested: Requested, transaction: Transaction) -> None:
@@ -274,32 +286,32 @@ class TransactionShard:
 
         Nothing is logged unless the transaction is ending with exactly this producer id and epoch.
         """
-        known = self._known.get(requested.transactional_id)
-        if known is not None and known.state.is_ending and known.producer == requested.producer:
-            self._log(requested, known.completed(wall_ms))
+        transaction = self._transactions.get(requested.transactional_id)
+        if transaction is not None and transaction.state.is_ending and transaction.producer == requested.producer:
+            self._log(requested, transaction.completed(wall_ms))
         self.journal.reply(requested.waiter, {})
 
     # --- descriptions
 
     def describe(self, transactional_id: str) -> Body:
         """Return the DescribeTransactions entry for a transactional id. Raises TRANSACTIONAL_ID_NOT_FOUND."""
-        known = self._known.get(transactional_id)
-        if known is None:
+        transaction = self._transactions.get(transactional_id)
+        if transaction is None:
             raise ClusterError(ErrorCode.transactional_id_not_found, f"there is no transactional id {transactional_id!r}")
         return {
             "error_code": ErrorCode.none,
             "transactional_id": transactional_id,
-            "transaction_state": known.state.title,
-            "transaction_timeout_ms": known.timeout_ms,
-            "transaction_start_time_ms": known.start_ms,
-            "producer_id": known.producer_id,
-            "producer_epoch": known.epoch,
-            "topics": [{"topic": topic, "partitions": partitions} for topic, partitions in known.by_topic().items()],
+            "transaction_state": transaction.state.title,
+            "transaction_timeout_ms": transaction.timeout_ms,
+            "transaction_start_time_ms": transaction.start_ms,
+            "producer_id": transaction.producer_id,
+            "producer_epoch": transaction.epoch,
+            "topics": [{"topic": topic, "partitions": partitions} for topic, partitions in transaction.by_topic().items()],
         }
 
     def known(self) -> list[tuple[str, Transaction]]:
         """Return all transactional ids with their states, sorted by id."""
-        return sorted(self._known.items(), key=lambda item: item[0])
+        return sorted(self._transactions.items(), key=lambda item: item[0])
 
     # --- time and the cluster
 
@@ -322,9 +334,11 @@ class TransactionShard:
             self._expire(now, wall_ms)
             return
         transactional_id = str(key[1])
-        known = self._known.get(transactional_id)
-        if known is not None and known.state is TransactionState.ONGOING:
-            self._abort(transactional_id, known, wall_ms, f"it was open for longer than its timeout of {known.timeout_ms} ms")
+        transaction = self._transactions.get(transactional_id)
+        if transaction is not None and transaction.state is TransactionState.ONGOING:
+            self._abort(
+                transactional_id, transaction, wall_ms, f"it was open for longer than its timeout of {transaction.timeout_ms} ms"
+            )
 
     def _watch(self, transactional_id: str, transaction: Transaction, now: float, wall_ms: int) -> None:
         """Set the timer that aborts an open transaction when the rest of its timeout has passed.
@@ -336,16 +350,20 @@ class TransactionShard:
         if transaction.state is TransactionState.ONGOING:
             passed_ms = wall_ms - transaction.start_ms
             left_ms = transaction.timeout_ms - (passed_ms if 0 <= passed_ms < transaction.timeout_ms else 0)
-            self._timers.set(_timeout_of(transactional_id), now + left_ms / 1000)
+            self._timers.set(_timeout_key(transactional_id), now + left_ms / 1000)
 
     def _expire(self, now: float, wall_ms: int) -> None:
         """Delete up to EXPIRED_MAX transactional ids that have been idle for too long, and schedule the next check."""
         config = self._config()
         oldest_ms = wall_ms - config.id_expiration_ms
-        doomed = [name for name, one in self._known.items() if one.state.is_idle and one.update_ms <= oldest_ms]
-        for transactional_id in doomed[:EXPIRED_MAX]:
+        expired_ids = [
+            transactional_id
+            for transactional_id, transaction in self._transactions.items()
+            if transaction.state.is_idle and transaction.update_ms <= oldest_ms
+        ]
+        for transactional_id in expired_ids[:EXPIRED_MAX]:
             self.journal.log(TransactionRecord(transactional_id, None))
-        is_done = len(doomed) <= EXPIRED_MAX
+        is_done = len(expired_ids) <= EXPIRED_MAX
         self._timers.set(EXPIRY, now + (config.expiration_check_interval_ms / 1000 if is_done else BETWEEN_STEPS_S))
 
     # --- helpers
@@ -355,68 +373,68 @@ class TransactionShard:
 
     def _existing(self, requested: Requested) -> Transaction:
         """Return the state of the request's transactional id. Raises INVALID_PRODUCER_ID_MAPPING if the id is unknown."""
-        known = self._known.get(requested.transactional_id)
-        if known is None:
+        transaction = self._transactions.get(requested.transactional_id)
+        if transaction is None:
             raise ClusterError(
                 ErrorCode.invalid_producer_id_mapping, f"there is no transactional id {requested.transactional_id!r}"
             )
-        return known
+        return transaction
 
-    def _check_producer(self, requested: Requested, known: Transaction) -> None:
+    def _check_producer(self, requested: Requested, transaction: Transaction) -> None:
         """Raise INVALID_PRODUCER_ID_MAPPING or PRODUCER_FENCED unless the request has the current producer id and epoch."""
         assert requested.producer is not None
-        if requested.producer.producer_id != known.producer_id:
+        if requested.producer.producer_id != transaction.producer_id:
             raise ClusterError(
                 ErrorCode.invalid_producer_id_mapping,
-                f"transactional id {requested.transactional_id!r} is of {known.producer_id}, not of {requested.producer}",
+                f"transactional id {requested.transactional_id!r} is of {transaction.producer_id}, not of {requested.producer}",
             )
-        if requested.producer.epoch != known.epoch:
-            raise _fenced(requested, known)
+        if requested.producer.epoch != transaction.epoch:
+            raise _fenced_error(requested, transaction)
 
 
-def _may_go_on(expected: Producer, known: Transaction) -> bool:
+def _is_valid_producer_id(expected: Producer, transaction: Transaction) -> bool:
     """Return whether the producer id in an InitProducerId request is acceptable for this transactional id (KIP-360).
 
     It must be the current one, or the previous one with exhausted epochs. A new transactional id accepts any.
     """
-    if known is NEW or expected.producer_id == known.producer_id:
+    if transaction is NEW or expected.producer_id == transaction.producer_id:
         return True
-    return expected.producer_id == known.previous_producer_id and expected.epoch >= EPOCH_LAST
+    return expected.producer_id == transaction.previous_producer_id and expected.epoch >= EPOCH_LAST
 
 
-def _next_producer(requested: Requested, known: Transaction, spare_id: int | None) -> tuple[Producer, int]:
+def _next_producer(requested: Requested, transaction: Transaction, spare_id: int | None) -> tuple[Producer, int]:
     """Return the producer id and epoch that InitProducerId assigns, and the epoch with which it may be retried.
 
     The transactional id must be idle. Raises PRODUCER_FENCED if the request has an outdated epoch.
     """
     expected = requested.producer
-    if known is NEW:
+    if transaction is NEW:
         return Producer(_checked_spare(requested, spare_id), 0), NO_EPOCH
-    if expected is not None and expected.epoch != known.epoch:
-        if expected.epoch == known.last_epoch:
-            return known.producer, known.last_epoch  # a retry after a lost response
-        raise _fenced(requested, known)
-    last_epoch = NO_EPOCH if expected is None else known.epoch
-    if known.is_exhausted:
+    if expected is not None and expected.epoch != transaction.epoch:
+        if expected.epoch == transaction.last_epoch:
+            return transaction.producer, transaction.last_epoch  # a retry after a lost response
+        raise _fenced_error(requested, transaction)
+    last_epoch = NO_EPOCH if expected is None else transaction.epoch
+    if transaction.is_exhausted:
         return Producer(_checked_spare(requested, spare_id), 0), last_epoch
-    return Producer(known.producer_id, known.epoch + 1), last_epoch
+    return Producer(transaction.producer_id, transaction.epoch + 1), last_epoch
 
 
-def _is_repeated_end(requested: Requested, known: Transaction, client_version: int) -> bool:
+def _is_repeated_end(requested: Requested, transaction: Transaction, client_version: int) -> bool:
     """Return whether an EndTxn request appears to be a retry of the one that ended the last transaction.
 
     In version 2, a retry has the epoch before the current one. Version 1 can only guess: a request of the current producer counts
     as a retry if the transaction is complete. KIP-890 was made to remove this ambiguity.
     """
     assert requested.producer is not None
-    if not known.has_epoch_of_its_own:
-        return known.state.is_complete and requested.producer == known.producer and client_version < EPOCH_BUMPS_FROM
-    if not (known.state.is_ending or known.state.is_complete):
+    if not transaction.has_epoch_of_its_own:
+        return transaction.state.is_complete and requested.producer == transaction.producer and client_version < EPOCH_BUMPS_FROM
+    if not (transaction.state.is_ending or transaction.state.is_complete):
         return False
-    if requested.producer.producer_id == known.producer_id:
-        return requested.producer.epoch + 1 == known.epoch
-    was_last = requested.producer == (known.previous_producer_id, EPOCH_LAST)
-    return known.state.is_complete and was_last and known.epoch == 0
+    if requested.producer.producer_id == transaction.producer_id:
+        return requested.producer.epoch + 1 == transaction.epoch
+    was_last = requested.producer == (transaction.previous_producer_id, EPOCH_LAST)
+    return transaction.state.is_complete and was_last and transaction.epoch == 0
 
 
 def _checked_spare(requested: Requested, spare_id: int | None) -> int:
@@ -428,29 +446,30 @@ def _checked_spare(requested: Requested, spare_id: int | None) -> int:
     return spare_id
 
 
-def _timeout_of(transactional_id: str) -> Key:
+def _timeout_key(transactional_id: str) -> Key:
     """Return the key of the timer for the timeout of a transaction."""
     return ("timeout", transactional_id)
 
 
-def _fenced(requested: Requested, known: Transaction) -> ClusterError:
+def _fenced_error(requested: Requested, transaction: Transaction) -> ClusterError:
     assert requested.producer is not None
     return ClusterError(
         ErrorCode.producer_fenced,
         f"producer {requested.producer.producer_id} in epoch {requested.producer.epoch} is fenced: transactional id "
-        f"{requested.transactional_id!r} belongs to producer {known.producer_id} in epoch {known.epoch}",
+        f"{requested.transactional_id!r} belongs to producer {transaction.producer_id} in epoch {transaction.epoch}",
     )
 
 
-def _busy(requested: Requested, known: Transaction) -> ClusterError:
+def _concurrent_error(requested: Requested, transaction: Transaction) -> ClusterError:
     return ClusterError(
         ErrorCode.concurrent_transactions,
-        f"the transaction of {requested.transactional_id!r} is {known.state.title}",
+        f"the transaction of {requested.transactional_id!r} is {transaction.state.title}",
     )
 
 
-def _misplaced(requested: Requested, known: Transaction) -> ClusterError:
+def _misplaced(requested: Requested, transaction: Transaction) -> ClusterError:
     """Return the INVALID_TXN_STATE error for an EndTxn that the transaction's state does not allow."""
     return ClusterError(
-        ErrorCode.invalid_txn_state, f"the transaction of {requested.transactional_id!r} cannot end so: it is {known.state.title}"
+        ErrorCode.invalid_txn_state,
+        f"the transaction of {requested.transactional_id!r} cannot end so: it is {transaction.state.title}",
     )

@@ -129,23 +129,23 @@ class Transaction:
 
     def extended(self, partitions: frozenset[TopicPartition], wall_ms: int) -> "Transaction":
         """Return the Ongoing state with these partitions added. If the id was idle, this begins a new transaction."""
-        begins = self.state.is_idle
+        begins_transaction = self.state.is_idle
         return replace(
             self,
             state=TransactionState.ONGOING,
-            partitions=partitions if begins else self.partitions | partitions,
-            start_ms=wall_ms if begins else self.start_ms,
+            partitions=partitions if begins_transaction else self.partitions | partitions,
+            start_ms=wall_ms if begins_transaction else self.start_ms,
             update_ms=wall_ms,
         )
 
     def ended(self, *, is_commit: bool, client_version: int, next_producer_id: int, wall_ms: int) -> "Transaction":
         """Return the PrepareCommit or PrepareAbort state after the producer's EndTxn. Version 2 also raises the epoch."""
-        bumps = client_version >= EPOCH_BUMPS_FROM
+        bumps_epoch = client_version >= EPOCH_BUMPS_FROM
         return replace(
             self,
             state=TransactionState.PREPARE_COMMIT if is_commit else TransactionState.PREPARE_ABORT,
-            epoch=self.epoch + 1 if bumps else self.epoch,
-            last_epoch=self.epoch if bumps else self.last_epoch,
+            epoch=self.epoch + 1 if bumps_epoch else self.epoch,
+            last_epoch=self.epoch if bumps_epoch else self.last_epoch,
             next_producer_id=next_producer_id,
             client_version=client_version,
             start_ms=wall_ms if self.state.is_idle else self.start_ms,
@@ -173,9 +173,9 @@ class Transaction:
         If the epochs were exhausted, the new producer id takes effect here, with epoch 0.
         """
         state = TransactionState.COMPLETE_COMMIT if self.is_commit else TransactionState.COMPLETE_ABORT
-        done = replace(self, state=state, partitions=frozenset(), next_producer_id=NO_PRODUCER, update_ms=wall_ms)
+        completed = replace(self, state=state, partitions=frozenset(), next_producer_id=NO_PRODUCER, update_ms=wall_ms)
         if self.next_producer_id == NO_PRODUCER:
-            return done
+            return completed
         return replace(
-            done, producer_id=self.next_producer_id, epoch=0, previous_producer_id=self.producer_id, last_epoch=self.epoch
+            completed, producer_id=self.next_producer_id, epoch=0, previous_producer_id=self.producer_id, last_epoch=self.epoch
         )

@@ -88,7 +88,8 @@ def read_assignment(assignment: bytes) -> ClassicAssignment:
 def is_awaited(metadata: bytes, assignment: bytes) -> bool:
     """Return whether a member must rejoin to release partitions that it owned when it joined, but was not assigned."""
     try:
-        owned, assigned = read_subscription(metadata).owned, read_assignment(assignment).partitions
+        owned = read_subscription(metadata).owned
+        assigned = read_assignment(assignment).partitions
     except DecodeError:
         return False
     return any(set(indexes) - set(assigned.get(topic, ())) for topic, indexes in owned.items())

@@ -119,12 +119,13 @@ class ClassicGroup:
     def check_member(self, member_id: str, instance_id: str | None) -> None:
         """Raise UNKNOWN_MEMBER_ID for a non-member, or FENCED_INSTANCE_ID if the instance now has another member id."""
         if instance_id is not None:
-            known = self.static_members.get(instance_id)
-            if known is None:
+            current_id = self.static_members.get(instance_id)
+            if current_id is None:
                 raise ClusterError(ErrorCode.unknown_member_id, f"group {self.group_id} has no instance {instance_id}")
-            if known != member_id:
+            if current_id != member_id:
                 raise ClusterError(
-                    ErrorCode.fenced_instance_id, f"instance {instance_id} of group {self.group_id} is {known}, not {member_id}"
+                    ErrorCode.fenced_instance_id,
+                    f"instance {instance_id} of group {self.group_id} is {current_id}, not {member_id}",
                 )
         if member_id not in self.members:
             raise ClusterError(ErrorCode.unknown_member_id, f"group {self.group_id} has no member {member_id}")
@@ -279,10 +280,10 @@ class ClassicGroup:
 
         A member that matches its logged form keeps all its protocols and waiting requests.
         """
-        known = self.members
+        previous_members = self.members
         self.members = {}
         for saved in state.members:
-            member = known.get(saved.member_id)
+            member = previous_members.get(saved.member_id)
             if member is None or not member.is_saved_as(saved, state.protocol):
                 member = ClassicMember.of_saved(saved, state.protocol or "")
             member.assignment = saved.assignment
@@ -324,8 +325,8 @@ class ClassicGroup:
             return None
         topics: set[str] = set()
         for member in self.members.values():
-            read = subscribed_topics(member.metadata(self.protocol))
-            if read is None:
+            member_topics = subscribed_topics(member.metadata(self.protocol))
+            if member_topics is None:
                 return None
-            topics |= read
+            topics |= member_topics
         return frozenset(topics)

@@ -184,8 +184,9 @@ def _check_names_protocol(request: Request[requests.SyncGroup]) -> None:
 
 
 def _check_protocol(group: ClassicGroup, message: requests.SyncGroup) -> None:
-    for named, held in ((message.protocol_type, group.protocol_type), (message.protocol_name, group.protocol)):
-        if named is not None and held is not None and named != held:
+    for sent, expected in ((message.protocol_type, group.protocol_type), (message.protocol_name, group.protocol)):
+        if sent is not None and expected is not None and sent != expected:
             raise ClusterError(
-                ErrorCode.inconsistent_group_protocol, f"group {group.group_id} follows {held!r}, and its member names {named!r}"
+                ErrorCode.inconsistent_group_protocol,
+                f"group {group.group_id} follows {expected!r}, and its member names {sent!r}",
             )

@@ -85,7 +85,8 @@ class Joins:
         """
         if group.is_empty:
             return
-        member, size_max = group.members.get(member_id), self._context.config_of(group.group_id).group_max_size
+        member = group.members.get(member_id)
+        size_max = self._context.config_of(group.group_id).group_max_size
         if group.state is State.PREPARING:
             fits = (member is not None and member.join_waiter is not None) or group.joined_count < size_max
         else:
@@ -106,7 +107,7 @@ class Joins:
         prefix = (instance_id if instance_id is not None else request.client_id)[:MEMBER_ID_PREFIX_MAX]
         member_id = f"{prefix}-{self._context.new_uuid()}"
         if instance_id is not None and instance_id in group.static_members:
-            self._return_static(group, group.members[group.static_members[instance_id]], member_id, request, times)
+            self._replace_static(group, group.members[group.static_members[instance_id]], member_id, request, times)
         elif instance_id is None and request.version >= MEMBER_ID_REQUIRED_VERSION:
             self._give_id(group, member_id, request, times)
         else:
@@ -155,9 +156,9 @@ class Joins:
 
     def _update(self, group: ClassicGroup, member: ClassicMember, request: Request[requests.JoinGroup]) -> None:
         """Update a member's protocols and timeouts from its new JoinGroup, and let that request wait."""
-        earlier = group.end_join(member)
-        if earlier is not None:  # its connection broke, and this is its second attempt
-            self._journal.reply(earlier, join_error(ErrorCode.rebalance_in_progress, member.member_id))
+        earlier_waiter = group.end_join(member)
+        if earlier_waiter is not None:  # its connection broke, and this is its second attempt
+            self._journal.reply(earlier_waiter, join_error(ErrorCode.rebalance_in_progress, member.member_id))
         group.update(
             member,
             protocols_of(request),
@@ -166,7 +167,7 @@ class Joins:
         )
         group.await_join(member, request.waiter)
 
-    def _return_static(
+    def _replace_static(
         self, group: ClassicGroup, old: ClassicMember, new_id: str, request: Request[requests.JoinGroup], times: Times
     ) -> None:
         """Replace a static member whose instance id joins again, and rebalance only if necessary (KIP-345).
@@ -176,12 +177,12 @@ class Joins:
         old_leader = group.leader
         # A cooperative member rejoins after it has revoked partitions. Its successor has none to revoke and would not rejoin, so
         # a rebalance is needed. (In Apache Kafka, no member reads these partitions until the next rebalance.)
-        is_over = group.protocol_type != PROTOCOL_TYPE or not is_awaited(old.metadata(group.protocol), old.assignment)
+        has_released_all = group.protocol_type != PROTOCOL_TYPE or not is_awaited(old.metadata(group.protocol), old.assignment)
         self._rebalancer.dismiss(group, old, ErrorCode.fenced_instance_id, answer_to=old.member_id)
         member = group.replace_static(old, new_id)
         self._update(group, member, request)
         begin_session(self._context.timers, group, member, times.now)
-        record = self._unchanged(group, times) if is_over else None
+        record = self._same_generation_record(group, times) if has_released_all else None
         if record is not None and self._rebalancer.fits(record):
             # The generation continues, and the member gets its old assignment with SyncGroup.
             self._journal.log(record)
@@ -191,7 +192,7 @@ class Joins:
         else:
             self._rebalancer.prepare_or_complete(group, times)
 
-    def _unchanged(self, group: ClassicGroup, times: Times) -> GroupMetadata | None:
+    def _same_generation_record(self, group: ClassicGroup, times: Times) -> GroupMetadata | None:
         """Return the record that continues the current generation with the new member id, or None if a rebalance is needed."""
         if group.state is not State.STABLE or group.select_protocol() != group.protocol:
             return None
@@ -206,10 +207,10 @@ def check_group_id(group_id: str) -> None:
 
 def check_session_timeout(context: Context, request: Request[requests.JoinGroup]) -> None:
     config = context.config_of(request.message.group_id)
-    least, most = config.group_min_session_timeout_ms, config.group_max_session_timeout_ms
+    min_ms, max_ms = config.group_min_session_timeout_ms, config.group_max_session_timeout_ms
     requested = request.message.session_timeout_ms
-    if not least <= requested <= most:
-        raise ClusterError(ErrorCode.invalid_session_timeout, f"session timeout {requested} ms, allowed are {least} to {most}")
+    if not min_ms <= requested <= max_ms:
+        raise ClusterError(ErrorCode.invalid_session_timeout, f"session timeout {requested} ms, allowed are {min_ms} to {max_ms}")
 
 
 def protocols_of(request: Request[requests.JoinGroup]) -> Protocols:

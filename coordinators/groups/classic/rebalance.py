@@ -85,7 +85,7 @@ class Rebalancer:
         Static members are kept until their sessions expire.
         """
         self._timers.cancel(join_key(group.group_id))
-        for member in [m for m in group.members.values() if m.join_waiter is None and not m.is_static]:
+        for member in [member for member in group.members.values() if member.join_waiter is None and not member.is_static]:
             self.remove(group, member)
         if not group.members:
             self._journal.log(GroupMetadata(group.group_id, group.saved_empty(times.wall_ms)))

@@ -41,17 +41,17 @@ class Withholding:
         This is needed after loading, and after a topic has grown.
         """
         image = self._context.image
-        lacking = {
+        unassigned = {
             topic: frozenset(
-                one for step in steps_of(image, topic) for one in step.children if image.partition(topic, one) is not None
+                child for step in steps_of(image, topic) for child in step.children if image.partition(topic, child) is not None
             )
             for topic in self._grown_topics(group)
         }
-        for member in group.members.values() if lacking else ():
+        for member in group.members.values() if unassigned else ():
             with suppress(DecodeError):
                 assigned = read_assignment(member.assignment).partitions
-                lacking = {topic: children.difference(assigned.get(topic, ())) for topic, children in lacking.items()}
-        self._watch(group, lacking, now)
+                unassigned = {topic: children.difference(assigned.get(topic, ())) for topic, children in unassigned.items()}
+        self._watch(group, unassigned, now)
 
     def is_any_due(self, group: ClassicGroup, now: float) -> bool:
         """Return whether a withheld partition can now be assigned. If none can, set the timer for the next check."""
@@ -78,10 +78,15 @@ class Withholding:
 def _without(assignment: bytes, withheld: Mapping[str, frozenset[int]]) -> bytes:
     """Return an encoded assignment without the withheld partitions. One in an unknown format is returned unchanged."""
     try:
-        found = read_assignment(assignment)
+        decoded = read_assignment(assignment)
     except DecodeError:
         return assignment
-    kept = {topic: tuple(one for one in all_ if one not in withheld.get(topic, ())) for topic, all_ in found.partitions.items()}
-    if kept == found.partitions:
+    kept = {
+        topic: tuple(index for index in indexes if index not in withheld.get(topic, ()))
+        for topic, indexes in decoded.partitions.items()
+    }
+    if kept == decoded.partitions:
         return assignment
-    return write_assignment({topic: some for topic, some in kept.items() if some}, version_of(assignment), found.user_data)
+    return write_assignment(
+        {topic: indexes for topic, indexes in kept.items() if indexes}, version_of(assignment), decoded.user_data
+    )

@@ -57,15 +57,17 @@ def assign_range(candidates: Sequence[Candidate], counts: Counts) -> dict[str, P
 
     Static members come first, ordered by instance id, so that a restart does not change any range.
     """
-    ordered = sorted(candidates, key=lambda one: (one.instance_id is None, one.instance_id or one.member_id))
-    assigned: dict[str, Partitions] = {one.member_id: {} for one in ordered}
-    for topic, names in sorted(_subscribers(ordered).items()):
-        quota, extra = divmod(counts[topic], len(names))
+    ordered = sorted(
+        candidates, key=lambda candidate: (candidate.instance_id is None, candidate.instance_id or candidate.member_id)
+    )
+    assigned: dict[str, Partitions] = {candidate.member_id: {} for candidate in ordered}
+    for topic, subscribers in sorted(_subscribers(ordered).items()):
+        quota, extra = divmod(counts[topic], len(subscribers))
         start = 0
-        for position, name in enumerate(ordered[index].member_id for index in names):
+        for position, member_id in enumerate(ordered[index].member_id for index in subscribers):
             end = start + quota + (position < extra)
             if end > start:
-                assigned[name][topic] = tuple(range(start, end))
+                assigned[member_id][topic] = tuple(range(start, end))
             start = end
     return assigned
 
@@ -75,11 +77,11 @@ def assign_uniform(candidates: Sequence[Candidate], counts: Counts) -> dict[str,
 
     A partition that stays with its member is read without a pause during the rebalance.
     """
-    ordered = sorted(candidates, key=lambda one: one.member_id)
+    ordered = sorted(candidates, key=lambda candidate: candidate.member_id)
     if not ordered:
         return {}
     draft = _Draft(ordered, counts)
-    if all(one.topics == ordered[0].topics for one in ordered):
+    if all(candidate.topics == ordered[0].topics for candidate in ordered):
         draft.level_equals()
     else:
         draft.hand_out()
@@ -93,8 +95,8 @@ ASSIGNORS: dict[str, Assignor] = {"uniform": assign_uniform, "range": assign_ran
 def _subscribers(ordered: Sequence[Candidate]) -> dict[UUID, list[int]]:
     """Return the subscribers of each topic, as indexes into `ordered`."""
     subscribers: dict[UUID, list[int]] = {}
-    for index, one in enumerate(ordered):
-        for topic in one.topics:
+    for index, candidate in enumerate(ordered):
+        for topic in candidate.topics:
             subscribers.setdefault(topic, []).append(index)
     return subscribers
 
@@ -110,17 +112,17 @@ class _Draft:
         """Begin with each member's previous partitions, as far as they still exist and it still subscribes to them."""
         self.ordered = ordered
         self.counts = counts
-        topics = sorted(frozenset[UUID]().union(*(one.topics for one in self.ordered)))
+        topics = sorted(frozenset[UUID]().union(*(candidate.topics for candidate in self.ordered)))
         taken = {topic: bytearray(self.counts[topic]) for topic in topics}
         # The sort order of the topics. Comparing UUIDs directly takes ten times as long.
-        self.rank = {topic: place for place, topic in enumerate(topics)}
-        self.holdings = [_kept(one, taken) for one in self.ordered]  # by member and topic: its partitions
-        self.loads = [sum(map(len, held.values())) for held in self.holdings]  # by member: its number of partitions
+        self.rank = {topic: rank for rank, topic in enumerate(topics)}
+        self.holdings = [_kept(candidate, taken) for candidate in self.ordered]  # by member and topic: its partitions
+        self.loads = [sum(map(len, holding.values())) for holding in self.holdings]  # by member: its number of partitions
         self.free = {topic: [index for index, flag in enumerate(flags) if not flag] for topic, flags in taken.items()}
         self.holders: dict[UUID, dict[int, None]] = {topic: {} for topic in topics}  # by topic: the members that have some
         self.changed: set[int] = set()  # members whose partitions may differ from their previous target
-        for member, held in enumerate(self.holdings):
-            for topic in held:
+        for member, holding in enumerate(self.holdings):
+            for topic in holding:
                 self.holders[topic][member] = None
             if self.loads[member] != sum(map(len, self.ordered[member].current.values())):
                 self.changed.add(member)
@@ -128,14 +130,14 @@ class _Draft:
     def result(self) -> dict[str, Partitions]:
         """Return the assignment by member id. An unchanged member gets its `current` object back."""
         return {
-            one.member_id: self._held(member) if member in self.changed else one.current
-            for member, one in enumerate(self.ordered)
+            candidate.member_id: self._held(member) if member in self.changed else candidate.current
+            for member, candidate in enumerate(self.ordered)
         }
 
     def _held(self, member: int) -> Partitions:
         """Return a member's partitions, with topics and partitions sorted."""
-        held = self.holdings[member]
-        return {topic: tuple(sorted(held[topic])) for topic in sorted(held, key=self.rank.__getitem__)}
+        holding = self.holdings[member]
+        return {topic: tuple(sorted(holding[topic])) for topic in sorted(holding, key=self.rank.__getitem__)}
 
     # --- all subscriptions are equal
 
@@ -145,9 +147,9 @@ class _Draft:
         If the division has a remainder, members that already exceed the quota are the first to keep one more partition.
         """
         quota, extra = divmod(sum(self.counts[topic] for topic in self.ordered[0].topics), len(self.ordered))
-        richest_first = sorted(range(len(self.ordered)), key=lambda member: (self.loads[member] <= quota, member))
+        above_quota_first = sorted(range(len(self.ordered)), key=lambda member: (self.loads[member] <= quota, member))
         limits = [quota] * len(self.ordered)
-        for member in richest_first[:extra]:
+        for member in above_quota_first[:extra]:
             limits[member] += 1
         for member, limit in enumerate(limits):
             for _ in range(self.loads[member] - limit):
@@ -157,9 +159,9 @@ class _Draft:
 
     def _fill(self, limits: list[int]) -> None:
         """Assign the free partitions to the members in order, until each has reached its limit."""
-        rest = iter([(topic, index) for topic in self.free for index in sorted(self.free[topic])])
+        free_partitions = iter([(topic, index) for topic in self.free for index in sorted(self.free[topic])])
         for member, limit in enumerate(limits):
-            for topic, index in islice(rest, limit - self.loads[member]):
+            for topic, index in islice(free_partitions, limit - self.loads[member]):
                 self._take(member, topic, index)
 
     # --- subscriptions differ
@@ -184,58 +186,58 @@ class _Draft:
         The search starts at the least loaded member, usually a new one, so that it takes from the nearest of the most loaded
         members.
         """
-        readable = [sorted(one.topics, key=self.rank.__getitem__) for one in self.ordered]
+        readable = [sorted(candidate.topics, key=self.rank.__getitem__) for candidate in self.ordered]
         heap = [(load, member) for member, load in enumerate(self.loads)]
         heapify(heap)
-        sizes = Counter(self.loads)
-        most = max(sizes)
+        members_by_load = Counter(self.loads)
+        max_load = max(members_by_load)
         done: set[int] = set()
         steps = 0
         while heap and steps < STEPS_MAX:
-            load, poorest = heappop(heap)
-            if poorest in done or load != self.loads[poorest]:
+            load, least_loaded = heappop(heap)
+            if least_loaded in done or load != self.loads[least_loaded]:
                 continue
-            gives_to, checked = self._givers(poorest, readable, done, most)
+            gives_to, checked = self._find_chains(least_loaded, readable, done, max_load)
             steps += checked
-            richest = max(gives_to, key=self.loads.__getitem__)  # in a tie the nearest, which comes first
-            if self.loads[richest] < load + 2:
+            most_loaded = max(gives_to, key=self.loads.__getitem__)  # in a tie the nearest, which comes first
+            if self.loads[most_loaded] < load + 2:
                 done.update(gives_to)
                 continue
-            sizes.subtract((load, self.loads[richest]))
-            self._hand_on(richest, gives_to)
-            sizes.update((load + 1, self.loads[richest]))
-            while not sizes[most]:
-                most -= 1
-            heappush(heap, (self.loads[poorest], poorest))
-            heappush(heap, (self.loads[richest], richest))
+            members_by_load.subtract((load, self.loads[most_loaded]))
+            self._move_along_chain(most_loaded, gives_to)
+            members_by_load.update((load + 1, self.loads[most_loaded]))
+            while not members_by_load[max_load]:
+                max_load -= 1
+            heappush(heap, (self.loads[least_loaded], least_loaded))
+            heappush(heap, (self.loads[most_loaded], most_loaded))
 
-    def _givers(
-        self, poorest: int, readable: list[list[UUID]], done: set[int], most: int
+    def _find_chains(
+        self, least_loaded: int, readable: list[list[UUID]], done: set[int], max_load: int
     ) -> tuple[dict[int, tuple[int, UUID] | None], int]:
-        """Search breadth-first for the members that can pass a partition to `poorest`, directly or through other members.
+        """Search breadth-first for the members that can pass a partition to `least_loaded`, directly or indirectly.
 
         Return a map from each such member, nearest first, to its next (receiver, topic), and the number of steps taken. The
-        search ends at a member whose load is `most`, the highest in the group.
+        search ends at a member that has `max_load`, the highest load in the group.
         """
-        gives_to: dict[int, tuple[int, UUID] | None] = {poorest: None}
-        topics: set[UUID] = set()
-        queue = [poorest]
-        checked = 0
+        gives_to: dict[int, tuple[int, UUID] | None] = {least_loaded: None}
+        visited_topics: set[UUID] = set()
+        queue = [least_loaded]
+        steps = 0
         for receiver in queue:
             for topic in readable[receiver]:
-                if topic not in topics:
-                    topics.add(topic)
+                if topic not in visited_topics:
+                    visited_topics.add(topic)
                     for giver in self.holders[topic]:
-                        checked += 1
+                        steps += 1
                         if giver not in gives_to and giver not in done:
                             gives_to[giver] = (receiver, topic)
-                            if self.loads[giver] == most:
-                                return gives_to, checked
+                            if self.loads[giver] == max_load:
+                                return gives_to, steps
                             queue.append(giver)
-            checked += len(readable[receiver])
-        return gives_to, checked
+            steps += len(readable[receiver])
+        return gives_to, steps
 
-    def _hand_on(self, giver: int, gives_to: dict[int, tuple[int, UUID] | None]) -> None:
+    def _move_along_chain(self, giver: int, gives_to: dict[int, tuple[int, UUID] | None]) -> None:
         """Move one partition over each link of the chain from `giver` to the member at which the search began."""
         while (step := gives_to[giver]) is not None:
             receiver, topic = step
@@ -246,9 +248,9 @@ class _Draft:
 
     def _give_up(self, member: int, topic: UUID) -> int:
         """Remove from a member the partition of a topic that it got last, and return its number."""
-        held = self.holdings[member][topic]
-        index = held.pop()
-        if not held:
+        indexes = self.holdings[member][topic]
+        index = indexes.pop()
+        if not indexes:
             del self.holdings[member][topic], self.holders[topic][member]
         self.loads[member] -= 1
         self.changed.add(member)
@@ -261,18 +263,18 @@ class _Draft:
         self.changed.add(member)
 
 
-def _kept(one: Candidate, taken: dict[UUID, bytearray]) -> dict[UUID, list[int]]:
+def _kept(candidate: Candidate, taken: dict[UUID, bytearray]) -> dict[UUID, list[int]]:
     """Return the previous partitions that a member can keep, and mark them in `taken`.
 
     It can keep a partition that still exists, belongs to a subscribed topic, and is not taken by another member.
     """
     kept: dict[UUID, list[int]] = {}
-    for topic, indexes in one.current.items():
-        if topic in one.topics:
+    for topic, indexes in candidate.current.items():
+        if topic in candidate.topics:
             flags = taken[topic]
-            own = [index for index in indexes if index < len(flags) and not flags[index]]
-            for index in own:
+            kept_indexes = [index for index in indexes if index < len(flags) and not flags[index]]
+            for index in kept_indexes:
                 flags[index] = 1
-            if own:
-                kept[topic] = own
+            if kept_indexes:
+                kept[topic] = kept_indexes
     return kept

@@ -62,23 +62,23 @@ def check_epoch(member: Member, epoch: int, owned: Owned) -> None:
     Besides the current epoch, 0 is accepted, because a rejoining member has given up all partitions. So is the previous epoch,
     whose successor may have been lost with a response, if the member owns only partitions that are still assigned to it.
     """
-    known = member.position
-    if known.state == UNKNOWN_STATE and (owned is None or owned):
+    position = member.position
+    if position.state == UNKNOWN_STATE and (owned is None or owned):
         _fence(f"Member {member.member_id} is in an unknown state.")
-    if epoch == JOIN_EPOCH or epoch == known.epoch:
+    if epoch == JOIN_EPOCH or epoch == position.epoch:
         return
-    if epoch > known.epoch:
-        _fence(f"The consumer group member has a greater member epoch ({epoch}) than the one known ({known.epoch}).")
-    if epoch != known.previous_epoch or not _is_part(owned, member):
-        _fence(f"The consumer group member has a smaller member epoch ({epoch}) than the one known ({known.epoch}).")
+    if epoch > position.epoch:
+        _fence(f"The consumer group member has a greater member epoch ({epoch}) than the one known ({position.epoch}).")
+    if epoch != position.previous_epoch or not _owns_only_assigned(owned, member):
+        _fence(f"The consumer group member has a smaller member epoch ({epoch}) than the one known ({position.epoch}).")
 
 
-def _is_part(owned: Owned, member: Member) -> bool:
+def _owns_only_assigned(owned: Owned, member: Member) -> bool:
     """Return whether the member has reported its owned partitions, and all of them are assigned to it."""
     if owned is None:
         return False
     assigned = member.position.assigned
-    return all(partition in assigned.get(topic_id, {}) for topic_id, held in owned.items() for partition in held)
+    return all(partition in assigned.get(topic_id, {}) for topic_id, indexes in owned.items() for partition in indexes)
 
 
 def _fence(reason: str) -> NoReturn:

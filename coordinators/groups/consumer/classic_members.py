@@ -55,19 +55,19 @@ class ClassicMembers:
         if message.member_id == "" and message.group_instance_id is None and request.version >= MEMBER_ID_REQUIRED_VERSION:
             self._journal.reply(request.waiter, join_error(ErrorCode.member_id_required, member_id))
             return
-        known = _known_member(group, request, member_id)
-        sent = _subscription_of(request)
-        sent_before = Subscription() if known is None else known.subscription
-        subscription = _sent(sent_before, sent, request)
-        downgrades = self._replaces_last(group, known, message.group_instance_id)
-        known_id = "" if known is None else known.member_id
+        existing = _existing_member(group, request, member_id)
+        classic_subscription = _subscription_of(request)
+        previous_subscription = Subscription() if existing is None else existing.subscription
+        subscription = _updated_subscription(previous_subscription, classic_subscription, request)
+        downgrades = self._replaces_last_consumer_member(group, existing, message.group_instance_id)
+        existing_id = "" if existing is None else existing.member_id
 
-        self._members.enter(group, known, member_id, subscription)
-        forced = sent_before.reads != subscription.reads
+        self._members.enter(group, existing, member_id, subscription)
+        forced = previous_subscription.reads != subscription.reads
         member = group.members[member_id]
-        owned = by_id(sent.owned, self._context.image)
+        owned = by_id(classic_subscription.owned, self._context.image)
         if downgrades:
-            self._join_downgraded(group, member, owned, request, now, forced=forced, replaced=known_id)
+            self._join_downgraded(group, member, owned, request, now, forced=forced, replaced=existing_id)
             return
         self._members.follow(group, forced=forced)
         self._members.reconcile(group, member, owned, now)
@@ -112,17 +112,20 @@ class ClassicMembers:
         assert isinstance(classic, ClassicGroup), classic
         self._journal.reply(request.waiter, rejoined(classic, classic.members[member.member_id], request, replaced))
 
-    def _replaces_last(self, group: ConsumerGroup, known: Member | None, instance_id: str | None) -> bool:
+    def _replaces_last_consumer_member(self, group: ConsumerGroup, existing: Member | None, instance_id: str | None) -> bool:
         """Return whether a joining classic member replaces the last member of KIP-848, so that the group is downgraded."""
-        if known is None or known.is_classic or instance_id is None:
+        if existing is None or existing.is_classic or instance_id is None:
             return False
-        return self._migration.may_downgrade(group, {known.member_id}, joining=1)
+        return self._migration.may_downgrade(group, {existing.member_id}, joining=1)
 
     def _check_join(self, group: ConsumerGroup, request: Request[requests.JoinGroup], member_id: str) -> None:
-        message, config = request.message, self._context.config_of(group.group_id)
+        message = request.message
+        config = self._context.config_of(group.group_id)
         check_session_timeout(self._context, request)
         check_size(group, member_id, config.group_consumer_max_size)
-        if message.protocol_type != PROTOCOL_TYPE or not _shares_protocol(group, [each.name for each in message.protocols]):
+        if message.protocol_type != PROTOCOL_TYPE or not _shares_protocol(
+            group, [protocol.name for protocol in message.protocols]
+        ):
             raise ClusterError(ErrorCode.inconsistent_group_protocol, f"Member {member_id}'s protocols are not supported.")
 
     # --- SyncGroup
@@ -158,7 +161,7 @@ class ClassicMembers:
         self._members.begin_session(group, member, now)
         self._members.follow(group, forced=False)
         code = ErrorCode.none
-        if _has_a_step(self._context, group, member, now):
+        if _must_rejoin(self._context, group, member, now):
             code = ErrorCode.rebalance_in_progress
             self._members.begin_if_absent("join", group, member, now)
         self._journal.reply(request.waiter, {"error_code": code})
@@ -183,7 +186,7 @@ class ClassicMembers:
         self._journal.reply(request.waiter, left(request, named, codes))
 
 
-def _known_member(group: ConsumerGroup, request: Request[requests.JoinGroup], member_id: str) -> Member | None:
+def _existing_member(group: ConsumerGroup, request: Request[requests.JoinGroup], member_id: str) -> Member | None:
     """Return the member that rejoins, or the static member that the sender replaces, or None for a new member."""
     message = request.message
     if message.group_instance_id is None:
@@ -197,8 +200,10 @@ def _named_member(group: ConsumerGroup, member_id: str, instance_id: str | None)
     """Return the member that a LeaveGroup names. An operator may name a static member by its instance id alone."""
     if instance_id is None:
         return group.member(member_id)
-    known = group.static_member(instance_id)
-    return static_member_of(group, instance_id, known.member_id if member_id == "" and known is not None else member_id)
+    static_member = group.static_member(instance_id)
+    return static_member_of(
+        group, instance_id, static_member.member_id if member_id == "" and static_member is not None else member_id
+    )
 
 
 def _checked_member(
@@ -218,27 +223,28 @@ def _checked_member(
 
 
 def _check_protocol(member: Member, classic: ClassicMember, request: Request[requests.SyncGroup]) -> None:
-    message, protocol = request.message, classic.protocols[0].name
-    for named, held in ((message.protocol_type, PROTOCOL_TYPE), (message.protocol_name, protocol)):
-        if named is not None and named != held:
+    message = request.message
+    protocol = classic.protocols[0].name
+    for sent, expected in ((message.protocol_type, PROTOCOL_TYPE), (message.protocol_name, protocol)):
+        if sent is not None and sent != expected:
             raise ClusterError(
-                ErrorCode.inconsistent_group_protocol, f"member {member.member_id} follows {held!r}, and now names {named!r}"
+                ErrorCode.inconsistent_group_protocol, f"member {member.member_id} follows {expected!r}, and now names {sent!r}"
             )
 
 
 def _shares_protocol(group: ConsumerGroup, names: list[str]) -> bool:
     """Return whether all classic members of the group support at least one common protocol among `names`."""
-    sent = [member.subscription.classic for member in group.members.values()]
-    supported = [{protocol.name for protocol in classic.protocols} for classic in sent if classic is not None]
-    return any(all(name in each for each in supported) for name in names)
+    classic_members = [member.subscription.classic for member in group.members.values()]
+    supported = [{protocol.name for protocol in classic.protocols} for classic in classic_members if classic is not None]
+    return any(all(name in member_protocols for member_protocols in supported) for name in names)
 
 
-def _has_a_step(context: Context, group: ConsumerGroup, member: Member, now: float) -> bool:
+def _must_rejoin(context: Context, group: ConsumerGroup, member: Member, now: float) -> bool:
     """Return whether a classic member must rejoin, to reach the target epoch or to revoke or receive partitions."""
     position = member.position
     if position.epoch < group.target_epoch or position.state == UNREVOKED_PARTITIONS:
         return True
-    return position.state == UNRELEASED_PARTITIONS and not _waits(group, member) and _gains(context, group, member, now)
+    return position.state == UNRELEASED_PARTITIONS and not _waits(group, member) and _would_gain(context, group, member, now)
 
 
 def _waits(group: ConsumerGroup, member: Member) -> bool:
@@ -251,15 +257,21 @@ def _waits(group: ConsumerGroup, member: Member) -> bool:
     )
 
 
-def _gains(context: Context, group: ConsumerGroup, member: Member, now: float) -> bool:
+def _would_gain(context: Context, group: ConsumerGroup, member: Member, now: float) -> bool:
     """Return whether rejoining would give the member a missing partition, or whether it lacks none.
 
     It gains nothing if all its missing partitions are withheld.
     """
-    is_free, assigned = availability(context, group, member.member_id, now), member.position.assigned
+    is_free = availability(context, group, member.member_id, now)
+    assigned = member.position.assigned
     target = group.targets.get(member.member_id, {})
-    lacking = [(topic_id, one) for topic_id, all_ in target.items() for one in all_ if one not in assigned.get(topic_id, ())]
-    return not lacking or any(is_free(*one) for one in lacking)
+    lacking = [
+        (topic_id, partition)
+        for topic_id, partitions in target.items()
+        for partition in partitions
+        if partition not in assigned.get(topic_id, ())
+    ]
+    return not lacking or any(is_free(*missing) for missing in lacking)
 
 
 def _subscription_of(request: Request[requests.JoinGroup]) -> ClassicSubscription:
@@ -269,16 +281,20 @@ def _subscription_of(request: Request[requests.JoinGroup]) -> ClassicSubscriptio
         raise ClusterError(ErrorCode.inconsistent_group_protocol, f"malformed metadata of a consumer: {error}") from None
 
 
-def _sent(known: Subscription, sent: ClassicSubscription, request: Request[requests.JoinGroup]) -> Subscription:
+def _updated_subscription(
+    previous: Subscription, sent: ClassicSubscription, request: Request[requests.JoinGroup]
+) -> Subscription:
     """Build a member's subscription from its JoinGroup. Fields that the request lacks keep their previous values."""
     message = request.message
     return Subscription(
-        instance_id=message.group_instance_id or known.instance_id,
-        rack_id=sent.rack_id or known.rack_id,
+        instance_id=message.group_instance_id or previous.instance_id,
+        rack_id=sent.rack_id or previous.rack_id,
         client_id=request.client_id,
         client_host=request.client_host,
         topic_names=tuple(sorted(set(sent.topics))),
         rebalance_timeout_ms=rebalance_timeout_ms(request),
-        assignor=known.assignor,
-        classic=ClassicMember(message.session_timeout_ms, tuple(ClassicProtocol(*each) for each in protocols_of(request))),
+        assignor=previous.assignor,
+        classic=ClassicMember(
+            message.session_timeout_ms, tuple(ClassicProtocol(*protocol) for protocol in protocols_of(request))
+        ),
     )

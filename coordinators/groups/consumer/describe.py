@@ -48,11 +48,11 @@ def _described_member(group: ConsumerGroup, member: Member, image: Image) -> Bod
 
 def _held(member: Member) -> Partitions:
     """Return all partitions that a member owns: those assigned to it, and those that it is still revoking."""
-    held: Partitions = {}
+    owned: Partitions = {}
     for epochs in (member.position.assigned, member.position.revoking):
         for topic_id, partitions in epochs.items():
-            held[topic_id] = (*held.get(topic_id, ()), *partitions)
-    return held
+            owned[topic_id] = (*owned.get(topic_id, ()), *partitions)
+    return owned
 
 
 def _assignment(partitions: Partitions, image: Image) -> Body:

@@ -86,7 +86,7 @@ class ConsumerGroup:
         if self.epoch > self.target_epoch:
             return "Assigning"
         positions = (member.position for member in self.members.values())
-        if all(one.state == STABLE and one.epoch == self.target_epoch for one in positions):
+        if all(position.state == STABLE and position.epoch == self.target_epoch for position in positions):
             return "Stable"
         return "Reconciling"
 
@@ -158,7 +158,8 @@ class ConsumerGroup:
 
     def tombstones(self) -> list[ConsumerRecord]:
         """Return the records that delete the group, in Kafka's order. They include its members, as a downgrade needs."""
-        group_id, members = self.group_id, sorted(self.members)
+        group_id = self.group_id
+        members = sorted(self.members)
         return [
             *(CurrentAssignment(group_id, member_id, None) for member_id in members),
             *(TargetAssignment(group_id, member_id, None) for member_id in sorted(self.targets)),
@@ -244,11 +245,11 @@ class ConsumerGroup:
 
     def _own(self, member: Member, position: Position) -> None:
         """Set a member's position, and update the index of partition owners."""
-        for held in (member.position.assigned, member.position.revoking):
-            for topic_id, partitions in held.items():
+        for epochs in (member.position.assigned, member.position.revoking):
+            for topic_id, partitions in epochs.items():
                 self._disown(member.member_id, topic_id, list(partitions))
-        for held in (position.assigned, position.revoking):
-            for topic_id, partitions in held.items():
+        for epochs in (position.assigned, position.revoking):
+            for topic_id, partitions in epochs.items():
                 self._owners.setdefault(topic_id, {}).update(dict.fromkeys(partitions, member.member_id))
         member.position = position
 

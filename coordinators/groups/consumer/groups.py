@@ -79,34 +79,34 @@ class ConsumerGroups:
         if message.member_epoch in (LEAVE_EPOCH, LEAVE_STATIC_EPOCH):
             self._leave(request, now)
         else:
-            self._beat(request, now)
+            self._join_or_stay(request, now)
 
-    def _beat(self, request: Request[requests.ConsumerGroupHeartbeat], now: float) -> None:
+    def _join_or_stay(self, request: Request[requests.ConsumerGroupHeartbeat], now: float) -> None:
         """Handle the heartbeat of a member that joins or stays: update the group, reconcile the member, and reply."""
         message = request.message
-        group, before_it = self._group_for(message)
+        group, upgrade_records = self._group_for(message)
         check_size(group, message.member_id, self._context.config_of(group.group_id).group_consumer_max_size)
         member_id = message.member_id or self._new_member_id()
-        known = _known_member(group, message, member_id)
-        sent_before = Subscription() if known is None else known.subscription
-        subscription = _sent(sent_before, request)
+        existing = _existing_member(group, message, member_id)
+        previous_subscription = Subscription() if existing is None else existing.subscription
+        subscription = _updated_subscription(previous_subscription, request)
         if subscription.topic_regex and subscription.topic_regex not in group.readers:
             self._updates.patterns.check(subscription.topic_regex, self._context.image)
 
-        before = Position() if known is None else known.position
-        if before_it:
-            group, known = self._take_over(group, before_it, known, now)
-        self._members.enter(group, known, member_id, subscription)
+        previous_position = Position() if existing is None else existing.position
+        if upgrade_records:
+            group, existing = self._take_over(group, upgrade_records, existing, now)
+        self._members.enter(group, existing, member_id, subscription)
         group = self._members.group(group.group_id)
         if subscription.topic_regex and (message.member_epoch == JOIN_EPOCH or group.visible is None):
             group.visible = request.visible
-        self._members.follow(group, forced=sent_before.reads != subscription.reads)
+        self._members.follow(group, forced=previous_subscription.reads != subscription.reads)
         member = group.members[member_id]
         self._members.reconcile(group, member, _owned(message), now)
         self._members.cancel("join", group, member)
         self._members.cancel("sync", group, member)
         self._members.begin_session(group, member, now)
-        self._context.journal.reply(request.waiter, self._answer(group, member, message, before))
+        self._context.journal.reply(request.waiter, self._answer(group, member, message, previous_position))
 
     def _group_for(self, message: requests.ConsumerGroupHeartbeat) -> tuple[ConsumerGroup, list[Record]]:
         """Return the consumer group of a heartbeat, and the records to log first if a classic group must be converted."""
@@ -119,7 +119,7 @@ class ConsumerGroups:
         return self._members.group(message.group_id), []
 
     def _take_over(
-        self, planned: ConsumerGroup, records: list[Record], known: Member | None, now: float
+        self, planned: ConsumerGroup, records: list[Record], member: Member | None, now: float
     ) -> tuple[ConsumerGroup, Member | None]:
         """Convert a classic group to the `planned` consumer group by logging `records`. Return the live group and member."""
         classic = self._context.groups[planned.group_id]
@@ -127,11 +127,11 @@ class ConsumerGroups:
         self._migration.upgrade(classic, records)
         group = self._context.groups.get(planned.group_id)
         if not isinstance(group, ConsumerGroup):
-            return planned, known  # the classic group was empty: the first member's record creates the new one
+            return planned, member  # the classic group was empty: the first member's record creates the new one
         self._members.on_loaded(group, now)
-        return group, None if known is None else group.members[known.member_id]
+        return group, None if member is None else group.members[member.member_id]
 
-    def _answer(self, group: ConsumerGroup, member: Member, message: requests.ConsumerGroupHeartbeat, before: Position) -> Body:
+    def _answer(self, group: ConsumerGroup, member: Member, message: requests.ConsumerGroupHeartbeat, previous: Position) -> Body:
         """Build the heartbeat response for a member.
 
         It has the assignment if that has changed, or if the member may not know it: the member joins, sends all its fields, or
@@ -143,13 +143,13 @@ class ConsumerGroups:
             and (message.subscribed_topic_names is not None or message.subscribed_topic_regex is not None)
             and message.topic_partitions is not None
         )
-        is_due = sends_all or message.member_epoch == JOIN_EPOCH or message.member_epoch < before.epoch
+        needs_assignment = sends_all or message.member_epoch == JOIN_EPOCH or message.member_epoch < previous.epoch
         body: Body = {
             "member_id": member.member_id,
             "member_epoch": member.position.epoch,
             "heartbeat_interval_ms": self._context.config_of(group.group_id).group_consumer_heartbeat_interval_ms,
         }
-        if is_due or _partitions(assigned) != _partitions(before.assigned):
+        if needs_assignment or _partitions(assigned) != _partitions(previous.assigned):
             body["assignment"] = {
                 "topic_partitions": [
                     {"topic_id": topic_id, "partitions": list(epochs)} for topic_id, epochs in sorted(assigned.items())
@@ -189,7 +189,7 @@ class ConsumerGroups:
         return urlsafe_b64encode(self._context.new_uuid().bytes).rstrip(b"=").decode()
 
 
-def _known_member(group: ConsumerGroup, message: requests.ConsumerGroupHeartbeat, member_id: str) -> Member | None:
+def _existing_member(group: ConsumerGroup, message: requests.ConsumerGroupHeartbeat, member_id: str) -> Member | None:
     """Return the member that sent a heartbeat, or the static member that it replaces, or None for a new member.
 
     Raises a ClusterError if the sender is unknown or fenced.
@@ -205,20 +205,22 @@ def _known_member(group: ConsumerGroup, message: requests.ConsumerGroupHeartbeat
     return member
 
 
-def _sent(known: Subscription, request: Request[requests.ConsumerGroupHeartbeat]) -> Subscription:
+def _updated_subscription(previous: Subscription, request: Request[requests.ConsumerGroupHeartbeat]) -> Subscription:
     """Return a member's subscription, updated with the fields of its heartbeat. A null field keeps its previous value."""
     message = request.message
     names = message.subscribed_topic_names
     regex = message.subscribed_topic_regex
     return Subscription(
-        instance_id=known.instance_id if message.instance_id is None else message.instance_id,
-        rack_id=known.rack_id if message.rack_id is None else message.rack_id,
+        instance_id=previous.instance_id if message.instance_id is None else message.instance_id,
+        rack_id=previous.rack_id if message.rack_id is None else message.rack_id,
         client_id=request.client_id,
         client_host=request.client_host,
-        topic_names=known.topic_names if names is None else tuple(sorted(set(names))),
-        topic_regex=known.topic_regex if regex is None else regex,
-        rebalance_timeout_ms=known.rebalance_timeout_ms if message.rebalance_timeout_ms == -1 else message.rebalance_timeout_ms,
-        assignor=known.assignor if message.server_assignor is None else message.server_assignor,
+        topic_names=previous.topic_names if names is None else tuple(sorted(set(names))),
+        topic_regex=previous.topic_regex if regex is None else regex,
+        rebalance_timeout_ms=previous.rebalance_timeout_ms
+        if message.rebalance_timeout_ms == -1
+        else message.rebalance_timeout_ms,
+        assignor=previous.assignor if message.server_assignor is None else message.server_assignor,
     )
 
 

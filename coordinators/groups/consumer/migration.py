@@ -58,17 +58,17 @@ class Migration:
             return ConsumerGroup(group.group_id), records
         self._check_upgrade(group)
         try:
-            made = _upgraded(group, self._context.image)
+            new_records = _upgraded(group, self._context.image)
         except DecodeError as error:
             raise _refused(group, f"the embedded consumer protocol is malformed: {error}") from None
         planned = ConsumerGroup(group.group_id)
-        for record in made:
+        for record in new_records:
             planned.replay(record)
         # Withheld partitions are in no target. An unknown hash begins a new epoch, which assigns them.
         metadata_hash = 0 if group.withheld else planned.hash_in(self._context.image)
-        made.append(ConsumerGroupMetadata(group.group_id, group.generation, metadata_hash))
-        planned.replay(made[-1])
-        return planned, records + made
+        new_records.append(ConsumerGroupMetadata(group.group_id, group.generation, metadata_hash))
+        planned.replay(new_records[-1])
+        return planned, records + new_records
 
     def _check_upgrade(self, group: ClassicGroup) -> None:
         config = self._context.config_of(group.group_id)
@@ -119,12 +119,12 @@ class Migration:
         classic = self._context.groups[group.group_id]
         assert isinstance(classic, ClassicGroup), classic
         for member in staying:
-            sent = _classic_of(member)
+            classic_member = _classic_of(member)
             classic.update(
                 classic.members[member.member_id],
-                tuple((protocol.name, protocol.metadata) for protocol in sent.protocols),
+                tuple((protocol.name, protocol.metadata) for protocol in classic_member.protocols),
                 rebalance_timeout_ms=member.subscription.rebalance_timeout_ms,
-                session_timeout_ms=sent.session_timeout_ms,
+                session_timeout_ms=classic_member.session_timeout_ms,
             )
         self._classic.begin_sessions(classic, now)
         if rebalance:
@@ -142,25 +142,26 @@ def _upgraded(group: ClassicGroup, image: Image) -> list[ConsumerRecord]:
 
     Raises DecodeError.
     """
-    group_id, epoch = group.group_id, group.generation
+    group_id = group.group_id
+    epoch = group.generation
     protocol = group.protocol or group.select_protocol()
     members: list[ConsumerRecord] = []
     targets: list[ConsumerRecord] = []
     positions: list[ConsumerRecord] = []
     for member_id, member in sorted(group.members.items()):
-        sent = read_subscription(member.metadata(protocol))
-        has = read_assignment(member.assignment)
-        if has.user_data:
+        classic_subscription = read_subscription(member.metadata(protocol))
+        assignment = read_assignment(member.assignment)
+        if assignment.user_data:
             raise _refused(group, "an unsupported custom assignor is in use: its user data would be lost")
-        partitions = by_id(has.partitions, image)
+        partitions = by_id(assignment.partitions, image)
         subscription = Subscription(
             instance_id=member.instance_id,
-            rack_id=sent.rack_id or None,
+            rack_id=classic_subscription.rack_id or None,
             client_id=member.client_id,
             client_host=member.client_host,
-            topic_names=tuple(sorted(set(sent.topics))),
+            topic_names=tuple(sorted(set(classic_subscription.topics))),
             rebalance_timeout_ms=member.rebalance_timeout_ms,
-            classic=ClassicMember(member.session_timeout_ms, tuple(ClassicProtocol(*each) for each in member.protocols)),
+            classic=ClassicMember(member.session_timeout_ms, tuple(ClassicProtocol(*offered) for offered in member.protocols)),
         )
         assigned = {topic_id: dict.fromkeys(indexes, epoch) for topic_id, indexes in partitions.items()}
         members.append(GroupMember(group_id, member_id, subscription))
@@ -185,30 +186,36 @@ def _downgraded(group: ConsumerGroup, staying: list[Member], image: Image, leade
 
 def _saved(group: ConsumerGroup, member: Member, protocol: str, image: Image) -> MemberMetadata:
     """Convert a member of a consumer group to the logged form of a classic member."""
-    sent, subscription = _classic_of(member), member.subscription
-    metadata = next(each.metadata for each in sent.protocols if each.name == protocol)
+    classic_member = _classic_of(member)
+    subscription = member.subscription
+    metadata = next(offered.metadata for offered in classic_member.protocols if offered.name == protocol)
     return MemberMetadata(
         member_id=member.member_id,
         instance_id=subscription.instance_id,
         client_id=subscription.client_id,
         client_host=subscription.client_host,
         rebalance_timeout_ms=subscription.rebalance_timeout_ms,
-        session_timeout_ms=sent.session_timeout_ms,
+        session_timeout_ms=classic_member.session_timeout_ms,
         subscription=metadata,
-        assignment=write_assignment(by_name(_handed_over(group, member, image), image), version_of(metadata)),
+        assignment=write_assignment(by_name(_downgrade_assignment(group, member, image), image), version_of(metadata)),
     )
 
 
-def _handed_over(group: ConsumerGroup, member: Member, image: Image) -> Partitions:
+def _downgrade_assignment(group: ConsumerGroup, member: Member, image: Image) -> Partitions:
     """Return the partitions that a member gets in a downgrade.
 
     These are its target, without the new partitions of a grown topic that it does not have yet, because they may be withheld.
     """
-    found = {}
+    handed_over = {}
     for topic_id, partitions in group.targets.get(member.member_id, {}).items():
-        steps, assigned = steps_of(image, image.topic_names.get(topic_id, "")), member.position.assigned.get(topic_id, ())
-        found[topic_id] = tuple(one for one in partitions if one in assigned or not any(one in step.children for step in steps))
-    return found
+        steps = steps_of(image, image.topic_names.get(topic_id, ""))
+        assigned = member.position.assigned.get(topic_id, ())
+        handed_over[topic_id] = tuple(
+            partition
+            for partition in partitions
+            if partition in assigned or not any(partition in step.children for step in steps)
+        )
+    return handed_over
 
 
 def _common_protocol(members: list[Member]) -> str | None:
@@ -216,9 +223,9 @@ def _common_protocol(members: list[Member]) -> str | None:
 
     In a tie, the first vote wins.
     """
-    named = [[protocol.name for protocol in _classic_of(member).protocols] for member in members]
-    common = set(named[0]).intersection(*named[1:])
-    votes = Counter(next(name for name in names if name in common) for names in named) if common else Counter[str]()
+    preferences = [[protocol.name for protocol in _classic_of(member).protocols] for member in members]
+    common = set(preferences[0]).intersection(*preferences[1:])
+    votes = Counter(next(name for name in names if name in common) for names in preferences) if common else Counter[str]()
     return votes.most_common(1)[0][0] if votes else None
 
 
@@ -229,8 +236,8 @@ def _classic_of(member: Member) -> ClassicMember:
 
 def by_id(partitions: ByName, image: Image) -> Partitions:
     """Convert partitions by topic name to partitions by topic id, leaving out topics that do not exist."""
-    found = [(image.topics.get(name), indexes) for name, indexes in partitions.items()]
-    return dict(sorted((topic.topic_id, tuple(sorted(set(indexes)))) for topic, indexes in found if topic is not None))
+    topics = [(image.topics.get(name), indexes) for name, indexes in partitions.items()]
+    return dict(sorted((topic.topic_id, tuple(sorted(set(indexes)))) for topic, indexes in topics if topic is not None))
 
 
 def by_name(partitions: Partitions, image: Image) -> ByName:

@@ -37,13 +37,13 @@ def next_position(
         return position
     if position.state == UNREVOKED_PARTITIONS and _still_has(position.revoking, owned):
         return position
-    kept, surplus = _divided(position.assigned, target)
+    kept, surplus = _split_by_target(position.assigned, target)
     if surplus and _still_has(surplus, owned):
-        return _stepped(position, position.epoch, UNREVOKED_PARTITIONS, kept, surplus)
-    return _forward(position, target_epoch, target, kept, is_free)
+        return _new_position(position, position.epoch, UNREVOKED_PARTITIONS, kept, surplus)
+    return _advance_to_target(position, target_epoch, target, kept, is_free)
 
 
-def _forward(
+def _advance_to_target(
     position: Position, target_epoch: int, target: Partitions, kept: Epochs, is_free: Callable[[UUID, int], bool]
 ) -> Position:
     """Move a member that has nothing to revoke to the target epoch, and assign it those missing partitions that are free."""
@@ -59,10 +59,10 @@ def _forward(
                     state = UNRELEASED_PARTITIONS
         if epochs:
             assigned[topic_id] = dict(sorted(epochs.items()))
-    return _stepped(position, target_epoch, state, assigned, {})
+    return _new_position(position, target_epoch, state, assigned, {})
 
 
-def _stepped(position: Position, epoch: int, state: int, assigned: Epochs, revoking: Epochs) -> Position:
+def _new_position(position: Position, epoch: int, state: int, assigned: Epochs, revoking: Epochs) -> Position:
     """Build the next position, or return the same object if nothing changes.
 
     The previous epoch is remembered, because the response with the new one may be lost.
@@ -72,14 +72,14 @@ def _stepped(position: Position, epoch: int, state: int, assigned: Epochs, revok
     return position if stepped == position else stepped
 
 
-def _divided(assigned: Epochs, target: Partitions) -> tuple[Epochs, Epochs]:
+def _split_by_target(assigned: Epochs, target: Partitions) -> tuple[Epochs, Epochs]:
     """Split a member's assigned partitions into those that are in its target and those that it must revoke."""
     kept: Epochs = {}
     surplus: Epochs = {}
     for topic_id, epochs in assigned.items():
-        wanted = frozenset(target.get(topic_id, ()))
+        target_partitions = frozenset(target.get(topic_id, ()))
         for partition, epoch in epochs.items():
-            part = kept if partition in wanted else surplus
+            part = kept if partition in target_partitions else surplus
             part.setdefault(topic_id, {})[partition] = epoch
     return kept, surplus
 
@@ -88,4 +88,4 @@ def _still_has(partitions: Epochs, owned: Owned) -> bool:
     """Return whether a member may still own any of these partitions. Without a report, it is assumed to."""
     if owned is None:
         return True
-    return any(partition in partitions.get(topic_id, {}) for topic_id, held in owned.items() for partition in held)
+    return any(partition in partitions.get(topic_id, {}) for topic_id, indexes in owned.items() for partition in indexes)

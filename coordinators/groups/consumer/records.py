@@ -359,8 +359,8 @@ def _decode_classic(value: Cursor) -> ClassicMember | None:
     if value.int8("classic member") <= 0:
         return None
     session_timeout_ms = value.int32("session timeout")
-    items = value.count(flexible=True, item_bytes_min=3, name="protocols")
-    protocols = tuple(_decode_protocol(value) for _ in range(items))
+    protocol_count = value.count(flexible=True, item_bytes_min=3, name="protocols")
+    protocols = tuple(_decode_protocol(value) for _ in range(protocol_count))
     value.skip_tags()
     return ClassicMember(session_timeout_ms, protocols)
 
@@ -382,7 +382,9 @@ def _decode_target(value: Cursor) -> Partitions:
 
 
 def _decode_position(value: Cursor) -> Position:
-    epoch, previous_epoch, state = value.int32("epoch"), value.int32("previous epoch"), value.int8("state")
+    epoch = value.int32("epoch")
+    previous_epoch = value.int32("previous epoch")
+    state = value.int8("state")
     assigned, revoking = _decode_epochs(value, epoch), _decode_epochs(value, epoch)
     return _done(value, Position(epoch, previous_epoch, state if state in range(3) else UNKNOWN_STATE, assigned, revoking))
 
@@ -392,11 +394,11 @@ def _decode_epochs(value: Cursor, member_epoch: int) -> Epochs:
     for _ in range(value.count(flexible=True, item_bytes_min=18, name="topics")):
         topic_id = value.uuid("topic id")
         partitions = value.int32s(flexible=True, name="partitions")
-        sent: tuple[int, ...]
-        sent = _read_tagged(value, lambda tagged: tagged.int32s(flexible=True, name="assignment epochs"), default=())
-        if len(sent) != len(partitions):  # as before Kafka 4.3
-            sent = (max(member_epoch, 0),) * len(partitions)
-        epochs[topic_id] = dict(zip(partitions, sent, strict=True))
+        assignment_epochs: tuple[int, ...]
+        assignment_epochs = _read_tagged(value, lambda tagged: tagged.int32s(flexible=True, name="assignment epochs"), default=())
+        if len(assignment_epochs) != len(partitions):  # as before Kafka 4.3
+            assignment_epochs = (max(member_epoch, 0),) * len(partitions)
+        epochs[topic_id] = dict(zip(partitions, assignment_epochs, strict=True))
     return epochs
 
 
@@ -405,5 +407,5 @@ def _decode_resolved(value: Cursor) -> Resolved:
 
 
 def _decode_texts(value: Cursor, name: str) -> tuple[str, ...]:
-    items = value.count(flexible=True, item_bytes_min=1, name=name)
-    return tuple(value.required_text(flexible=True, name=name) for _ in range(items))
+    text_count = value.count(flexible=True, item_bytes_min=1, name=name)
+    return tuple(value.required_text(flexible=True, name=name) for _ in range(text_count))

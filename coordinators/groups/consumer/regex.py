@@ -58,8 +58,8 @@ class TopicPatterns:
         matched = self._matched.get(regex) or self._add(regex)
         if matched.pattern is not None and matched.names is not names:
             fullmatch = matched.pattern.fullmatch
-            found = frozenset(name for name in names - matched.names if fullmatch(name))
-            matched.topics = (matched.topics & names) | found
+            new_matches = frozenset(name for name in names - matched.names if fullmatch(name))
+            matched.topics = (matched.topics & names) | new_matches
             matched.names = names
         return tuple(sorted(matched.topics))
 

@@ -72,8 +72,8 @@ class GroupUpdates:
             topics = self.patterns.topics(regex, image)
             if group.visible is not None:
                 topics = group.visible(topics)
-            known = group.resolved.get(regex)
-            if known is None or known.topics != topics:
+            resolved = group.resolved.get(regex)
+            if resolved is None or resolved.topics != topics:
                 self._log(ResolvedRegex(group.group_id, regex, Resolved(topics, image.index)))
                 changed = True
         return changed
@@ -97,8 +97,8 @@ class GroupUpdates:
         candidates, counts = _candidates(group, self._context.image)
         targets = ASSIGNORS[self.assignor_of(group)](candidates, counts)
         for member_id, target in sorted(targets.items()):
-            had = group.targets.get(member_id)
-            if had is not target and had != target:
+            previous = group.targets.get(member_id)
+            if previous is not target and previous != target:
                 self._log(TargetAssignment(group.group_id, member_id, target))
         self._log(TargetEpoch(group.group_id, group.epoch))
 
@@ -147,9 +147,9 @@ def _candidates(group: ConsumerGroup, image: Image) -> tuple[list[Candidate], di
     @cache
     def readable(names: tuple[str, ...], regex: str) -> frozenset[UUID]:
         topics = [image.topics.get(name) for name in group.topics_of(names, regex)]
-        found = {topic.topic_id: len(topic.partitions) for topic in topics if topic is not None}
-        counts.update(found)
-        return frozenset(found)
+        partition_counts = {topic.topic_id: len(topic.partitions) for topic in topics if topic is not None}
+        counts.update(partition_counts)
+        return frozenset(partition_counts)
 
     candidates = [
         Candidate(

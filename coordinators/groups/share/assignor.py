@@ -36,43 +36,47 @@ def assign(
         if members := tuple(sorted(member for member, topics in subscriptions.items() if topic_id in topics)):
             by_subscribers[members] += [(topic_id, index) for index in range(count) if (topic_id, index) not in withheld]
     assigned: dict[str, list[TopicIdPartition]] = {member: [] for member in subscriptions}
-    for members, places in by_subscribers.items():
-        for place, readers in (dict.fromkeys(places, members) if to_all else _spread(members, places, held)).items():
+    for members, partitions in by_subscribers.items():
+        for partition, readers in (dict.fromkeys(partitions, members) if to_all else _spread(members, partitions, held)).items():
             for member in readers:
-                assigned[member].append(place)
-    return {member: sorted(places) for member, places in assigned.items()}
+                assigned[member].append(partition)
+    return {member: sorted(partitions) for member, partitions in assigned.items()}
 
 
 def _spread(
-    members: tuple[str, ...], places: list[TopicIdPartition], held: Mapping[str, Collection[TopicIdPartition]]
+    members: tuple[str, ...], partitions: list[TopicIdPartition], current: Mapping[str, Collection[TopicIdPartition]]
 ) -> dict[TopicIdPartition, list[str]]:
     """Return the members for each partition: equally many for each, and as many current ones as an even load allows."""
-    readers: dict[TopicIdPartition, list[str]] = {place: [] for place in places}
-    sharing = -(-len(members) // len(places))
-    least, extras = divmod(sharing * len(places), len(members))
+    readers: dict[TopicIdPartition, list[str]] = {partition: [] for partition in partitions}
+    members_per_partition = -(-len(members) // len(partitions))
+    quota, extras = divmod(members_per_partition * len(partitions), len(members))
     loads = dict.fromkeys(members, 0)
     for member in members:
-        for place in sorted(held.get(member, ())):
-            is_extra = loads[member] == least
-            if place in readers and len(readers[place]) < sharing and (loads[member] < least or (is_extra and extras)):
-                readers[place].append(member)
+        for partition in sorted(current.get(member, ())):
+            is_extra = loads[member] == quota
+            if (
+                partition in readers
+                and len(readers[partition]) < members_per_partition
+                and (loads[member] < quota or (is_extra and extras))
+            ):
+                readers[partition].append(member)
                 loads[member] += 1
                 extras -= is_extra
-    _fill(readers, loads, sharing)
+    _fill(readers, loads, members_per_partition)
     return readers
 
 
-def _fill(readers: dict[TopicIdPartition, list[str]], loads: dict[str, int], sharing: int) -> None:
-    """Add members to each partition until it has `sharing` of them, always choosing the least loaded one that lacks it."""
+def _fill(readers: dict[TopicIdPartition, list[str]], loads: dict[str, int], members_per_partition: int) -> None:
+    """Add members to each partition until it has enough, always choosing the least loaded one that lacks it."""
     queue = [(load, member) for member, load in loads.items()]
     heapify(queue)
     for chosen in readers.values():
-        seen = []
-        while len(chosen) < sharing:
+        popped = []
+        while len(chosen) < members_per_partition:
             load, member = heappop(queue)
             if member not in chosen:
                 chosen.append(member)
                 load += 1
-            seen.append((load, member))
-        for item in seen:
+            popped.append((load, member))
+        for item in popped:
             heappush(queue, item)

@@ -73,7 +73,10 @@ class ShareGroup:
         They also delete its changes. The state is valid after any prefix of them.
         """
         numbers = range(len(self.positions[place].changes) if place in self.positions else 0)
-        return [SharePosition(self.group_id, place, position), *(ShareChange(self.group_id, place, one, None) for one in numbers)]
+        return [
+            SharePosition(self.group_id, place, position),
+            *(ShareChange(self.group_id, place, number, None) for number in numbers),
+        ]
 
     @property
     def state_name(self) -> str:
@@ -87,7 +90,7 @@ class ShareGroup:
         return frozenset(name for member in self.members.values() for name in member.topic_names)
 
     def tombstones(self) -> Sequence[ShareRecord]:
-        positions = [record for place in sorted(self.positions) for record in self.replacing(place, None)]
+        positions = [record for partition in sorted(self.positions) for record in self.replacing(partition, None)]
         return [*positions, ShareGroupEpoch(self.group_id, None)]
 
     def check_commit(self, *, member_id: str, instance_id: str | None, generation: int, version: int) -> NoReturn:
@@ -102,4 +105,4 @@ class ShareGroup:
 
 def places_of(member: pb.Member) -> list[TopicIdPartition]:
     """Return the partitions that are assigned to a member."""
-    return [place for topic in member.assignment for place in zip(repeat(UUID(bytes=topic.topic_id)), topic.partitions)]
+    return [partition for topic in member.assignment for partition in zip(repeat(UUID(bytes=topic.topic_id)), topic.partitions)]

@@ -65,8 +65,8 @@ class ShareGroups:
         message = request.message
         _check_request(message)
         group = self._group_for(message)
-        known = group.members.get(message.member_id)
-        self._check_member(group, known, message)
+        existing = group.members.get(message.member_id)
+        self._check_member(group, existing, message)
         if message.member_epoch == LEAVE_EPOCH:
             self._remove(group, message.member_id, now)
             self._context.journal.reply(
@@ -74,12 +74,12 @@ class ShareGroups:
                 {"member_id": message.member_id, "member_epoch": LEAVE_EPOCH, "heartbeat_interval_ms": 0, "assignment": None},
             )
             return
-        member = _sent(known or pb.Member(), request)
-        if member != known:
+        member = _updated_member(existing or pb.Member(), request)
+        if member != existing:
             self._log(ShareMember(group.group_id, message.member_id, member))
         group = share_group(self._context, group.group_id)
         group.expelled.pop(message.member_id, None)
-        self._assign(group, now, forced=known is None or known.topic_names != member.topic_names)
+        self._assign(group, now, forced=existing is None or existing.topic_names != member.topic_names)
         self._begin_session(group, message.member_id, now)
         self._context.journal.reply(request.waiter, self._answer(group, message))
 
@@ -89,57 +89,60 @@ class ShareGroups:
             return ShareGroup(message.group_id)
         return share_group(self._context, message.group_id)
 
-    def _check_member(self, group: ShareGroup, known: pb.Member | None, message: requests.ShareGroupHeartbeat) -> None:
-        epoch, size_max = message.member_epoch, self._context.config_of(group.group_id).group_share_max_size
-        if known is None and epoch != JOIN_EPOCH:
+    def _check_member(self, group: ShareGroup, member: pb.Member | None, message: requests.ShareGroupHeartbeat) -> None:
+        epoch = message.member_epoch
+        size_max = self._context.config_of(group.group_id).group_share_max_size
+        if member is None and epoch != JOIN_EPOCH:
             raise ClusterError(ErrorCode.unknown_member_id, f"Member {message.member_id} is not a member of {group.group_id}.")
-        if known is None and len(group.members) >= size_max:
+        if member is None and len(group.members) >= size_max:
             reason = f"The share group has reached its maximum capacity of {size_max} members."
             raise ClusterError(ErrorCode.group_max_size_reached, reason)
-        if known is not None and epoch not in (LEAVE_EPOCH, JOIN_EPOCH, known.epoch, known.previous_epoch):
-            reason = f"The member has epoch {epoch}, and the coordinator knows {known.epoch}. The member must rejoin."
+        if member is not None and epoch not in (LEAVE_EPOCH, JOIN_EPOCH, member.epoch, member.previous_epoch):
+            reason = f"The member has epoch {epoch}, and the coordinator knows {member.epoch}. The member must rejoin."
             raise ClusterError(ErrorCode.fenced_member_epoch, reason)
 
     def _assign(self, group: ShareGroup, now: float, *, forced: bool) -> None:
         """Recompute and log the assignment if the members (`forced`), their topics or the assignor have changed."""
         topics = self._context.image.topics
-        read = [topics[name] for name in group.subscribed_topics() if name in topics]
-        counts = {topic.topic_id: len(topic.partitions) for topic in read}
-        withheld = self._withheld(group, read, now)
+        subscribed = [topics[name] for name in group.subscribed_topics() if name in topics]
+        counts = {topic.topic_id: len(topic.partitions) for topic in subscribed}
+        withheld = self._withheld(group, subscribed, now)
         config = self._context.config_of(group.group_id).share
         if not forced and (counts, withheld, config.share_assignor) == (group.assigned_topics, group.withheld, group.assignor):
             return
-        group.assigned_topics, group.withheld, group.assignor = counts, withheld, config.share_assignor
+        group.assigned_topics = counts
+        group.withheld = withheld
+        group.assignor = config.share_assignor
         if config.share_auto_offset_reset == "latest":
-            self._fix_starts(group, read)
+            self._request_start_offsets(group, subscribed)
         group.missing_topics = frozenset(name for name in group.subscribed_topics() if name not in topics)
         subscriptions = {
             member_id: {topics[name].topic_id for name in member.topic_names if name in topics}
             for member_id, member in group.members.items()
         }
-        held = {member_id: places_of(member) for member_id, member in group.members.items()}
-        assigned = assignor.assign(subscriptions, counts, held, withheld, to_all=config.share_assignor == "all")
-        changed = {one: places for one, places in assigned.items() if places != held[one]}
+        current = {member_id: places_of(member) for member_id, member in group.members.items()}
+        assigned = assignor.assign(subscriptions, counts, current, withheld, to_all=config.share_assignor == "all")
+        changed = {member_id: partitions for member_id, partitions in assigned.items() if partitions != current[member_id]}
         if forced or changed:
             # Log the epoch first: if only some of the records are committed, members must still be sent what has changed.
             self._log(ShareGroupEpoch(group.group_id, pb.Group(epoch=group.epoch + 1)))
-        for member_id, places in sorted(changed.items()):
-            self._log(ShareMember(group.group_id, member_id, _with_assignment(group.members[member_id], places)))
+        for member_id, partitions in sorted(changed.items()):
+            self._log(ShareMember(group.group_id, member_id, _with_assignment(group.members[member_id], partitions)))
 
-    def _fix_starts(self, group: ShareGroup, topics: Iterable[Topic]) -> None:
+    def _request_start_offsets(self, group: ShareGroup, topics: Iterable[Topic]) -> None:
         """Ask the leaders to set the start offsets of unread partitions now, for a group that starts at the latest offset.
 
         The group then gets every record produced after it has subscribed, even if a member first reads the partition much later.
         """
         unread = []
-        for topic in sorted(topics, key=lambda one: one.name):
-            for place in [(topic.topic_id, index) for index in sorted(topic.partitions)]:
-                if place in group.positions or place in group.withheld:
+        for topic in sorted(topics, key=lambda topic: topic.name):
+            for partition in [(topic.topic_id, index) for index in sorted(topic.partitions)]:
+                if partition in group.positions or partition in group.withheld:
                     continue
                 if topic.name in group.missing_topics:
                     start = pb.Position(partition_count=len(topic.partitions), is_added=True)
-                    self._log(SharePosition(group.group_id, place, start))
-                unread.append(place)
+                    self._log(SharePosition(group.group_id, partition, start))
+                unread.append(partition)
         if unread:
             self._context.journal.effect(LoadPositions(group.group_id, tuple(unread)))
 
@@ -169,7 +172,9 @@ class ShareGroups:
             "assignment": None,
         }
         if message.member_epoch != member.epoch or message.subscribed_topic_names is not None:
-            topics = [{"topic_id": UUID(bytes=one.topic_id), "partitions": list(one.partitions)} for one in member.assignment]
+            topics = [
+                {"topic_id": UUID(bytes=topic.topic_id), "partitions": list(topic.partitions)} for topic in member.assignment
+            ]
             body["assignment"] = {"topic_partitions": topics}
         return body
 
@@ -210,9 +215,9 @@ class ShareGroups:
 
     def _described(self, member_id: str, member: pb.Member) -> Body:
         topics = [
-            {"topic_id": topic_id, "topic_name": name, "partitions": list(one.partitions)}
-            for one in member.assignment
-            if (name := self._context.image.topic_names.get(topic_id := UUID(bytes=one.topic_id))) is not None
+            {"topic_id": topic_id, "topic_name": name, "partitions": list(topic.partitions)}
+            for topic in member.assignment
+            if (name := self._context.image.topic_names.get(topic_id := UUID(bytes=topic.topic_id))) is not None
         ]
         return {
             "member_id": member_id,
@@ -234,7 +239,7 @@ def share_group(context: Context, group_id: str) -> ShareGroup:
 
 
 def share_groups_in(context: Context) -> list[ShareGroup]:
-    return sorted((one for one in context.groups.values() if isinstance(one, ShareGroup)), key=lambda one: one.group_id)
+    return sorted((group for group in context.groups.values() if isinstance(group, ShareGroup)), key=lambda group: group.group_id)
 
 
 def _check_request(message: requests.ShareGroupHeartbeat) -> None:
@@ -255,9 +260,10 @@ def _refuse(reason: str) -> NoReturn:
     raise ClusterError(ErrorCode.invalid_request, reason)
 
 
-def _sent(known: pb.Member, request: Request[requests.ShareGroupHeartbeat]) -> pb.Member:
+def _updated_member(previous: pb.Member, request: Request[requests.ShareGroupHeartbeat]) -> pb.Member:
     """Return a copy of the member, updated with the fields of its heartbeat. A null field keeps its previous value."""
-    member, message = _copy(known), request.message
+    member = _copy(previous)
+    message = request.message
     member.client_id, member.client_host = request.client_id, request.client_host
     if message.rack_id is not None:
         member.rack_id = message.rack_id
@@ -266,11 +272,11 @@ def _sent(known: pb.Member, request: Request[requests.ShareGroupHeartbeat]) -> p
     return member
 
 
-def _with_assignment(known: pb.Member, places: list[TopicIdPartition]) -> pb.Member:
-    member = _copy(known)
+def _with_assignment(previous: pb.Member, assigned: list[TopicIdPartition]) -> pb.Member:
+    member = _copy(previous)
     del member.assignment[:]
-    for topic_id, of_topic in groupby(places, itemgetter(0)):
-        member.assignment.add(topic_id=topic_id.bytes, partitions=[index for _, index in of_topic])
+    for topic_id, topic_partitions in groupby(assigned, itemgetter(0)):
+        member.assignment.add(topic_id=topic_id.bytes, partitions=[index for _, index in topic_partitions])
     return member
 
 
