@@ -1,7 +1,7 @@
 """Decides whether a leader sends the coordinator a full snapshot of its deliveries, or only the latest change.
 
 Small states are always sent in full. A large one is sent in full again when its changes add up to several times its size. So the
-bytes stored per acknowledgment do not grow with the number of waiting records, and loading takes not much longer than for one
+bytes stored per acknowledgment do not grow with the number of waiting records, and a load takes little longer than that of one
 snapshot.
 """
 

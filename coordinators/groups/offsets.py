@@ -29,7 +29,7 @@ CHECKED_MAX = 50_000  # it also ends after checking this many
 BETWEEN_STEPS_S = 0.02
 COPIED = -2  # the stored leader epoch of an offset that a mirror has written; clients get -1
 GIVEN = -3  # the same for the offset 0 that the coordinator commits in a new partition; see children.py
-GIVEN_KEPT_MS = 3_600_000  # then it expires in a group that never commits, which would reread from 0 at each restart
+GIVEN_KEPT_MS = 3_600_000  # a GIVEN offset then expires if the group never commits; it would reread from 0 at each restart
 RENEWED_AFTER_MS = 3_600_000  # an unchanged copied offset is written again after this time, so that it does not expire
 GROUP_ID_NOT_FOUND_VERSION = 9  # earlier versions of OffsetCommit get ILLEGAL_GENERATION for an unknown group
 TOPIC_IDS_VERSION = 10  # from here on, OffsetCommit and OffsetFetch identify topics by id
@@ -201,6 +201,7 @@ class Offsets:
         config = self._context.config_of(request.message.group_id)
 
         def one(topic: str, item: requests.OffsetCommitTopicPartition | requests.TxnOffsetCommitTopicPartition) -> Body:
+            """Log the offset of one partition unless it is refused, and return its response entry."""
             code = refused
             metadata = item.committed_metadata or ""
             if code is ErrorCode.none and _utf16_length(metadata) > config.offset_metadata_max_bytes:
@@ -353,6 +354,7 @@ class Offsets:
             raise ClusterError(ErrorCode.non_empty_group, f"group {message.group_id} has members of type {group.protocol_type!r}")
 
         def one(topic: str, item: requests.OffsetDeleteTopicPartition) -> Body:
+            """Delete the offset of one partition unless the group subscribes to its topic, and return its response entry."""
             code = ErrorCode.group_subscribed_to_topic if _is_subscribed(group, topic) else ErrorCode.none
             if code is ErrorCode.none and self._has_offset(GroupPartition(message.group_id, topic, item.partition_index)):
                 self._context.journal.log(OffsetCommit(message.group_id, topic, item.partition_index, None))

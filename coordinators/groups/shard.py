@@ -220,10 +220,12 @@ class GroupShard:
 
     @decides
     def alter_positions(self, request: Request[requests.AlterShareGroupOffsets]) -> None:
+        """Handle AlterShareGroupOffsets."""
         self._positions.alter(request)
 
     @decides
     def delete_positions(self, request: Request[requests.DeleteShareGroupOffsets]) -> None:
+        """Handle DeleteShareGroupOffsets."""
         self._positions.delete(request)
 
     @decides

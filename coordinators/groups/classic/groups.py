@@ -166,6 +166,7 @@ class ClassicGroups:
         return ErrorCode.none
 
     def _await_sync(self, group: ClassicGroup, request: Request[requests.SyncGroup]) -> None:
+        """Let a member's SyncGroup wait for the leader's assignments. An earlier waiting request of the member fails."""
         member = group.members[request.message.member_id]
         if member.sync_waiter is not None:  # its connection broke, and this is its second attempt
             self._journal.reply(member.sync_waiter, sync_error(ErrorCode.rebalance_in_progress))

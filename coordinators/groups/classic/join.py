@@ -103,6 +103,7 @@ class Joins:
     # --- new members
 
     def _join_new(self, group: ClassicGroup, request: Request[requests.JoinGroup], times: Times) -> None:
+        """Handle a JoinGroup without a member id: generate an id, and add the member or make it join again with that id."""
         instance_id = request.message.group_instance_id
         prefix = (instance_id if instance_id is not None else request.client_id)[:MEMBER_ID_PREFIX_MAX]
         member_id = f"{prefix}-{self._context.new_uuid()}"

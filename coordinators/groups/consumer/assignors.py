@@ -167,7 +167,7 @@ class _Draft:
     # --- subscriptions differ
 
     def hand_out(self) -> None:
-        """Assign each free partition to its least loaded subscriber, starting with the topics with most partitions for each."""
+        """Assign each free partition to its least loaded subscriber. Topics with more partitions per subscriber go first."""
         subscribers = _subscribers(self.ordered)
         for topic in sorted(subscribers, key=lambda topic: (-self.counts[topic] / len(subscribers[topic]), self.rank[topic])):
             heap = [(self.loads[member], member) for member in subscribers[topic]]

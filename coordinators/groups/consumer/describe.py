@@ -19,6 +19,7 @@ def not_found(group_id: str) -> Body:
 
 
 def described(group: ConsumerGroup, assignor: str, image: Image) -> Body:
+    """Build the ConsumerGroupDescribe entry for a group, with its epochs and members."""
     return {
         "group_id": group.group_id,
         "group_state": group.state_name,

@@ -132,6 +132,7 @@ class Migration:
 
 
 def _refused(group: ClassicGroup, reason: str) -> ClusterError:
+    """Return the error for a classic group that cannot be upgraded."""
     return ClusterError(
         ErrorCode.group_id_not_found, f"Cannot upgrade classic group {group.group_id} to consumer group because {reason}."
     )

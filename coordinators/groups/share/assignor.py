@@ -46,7 +46,7 @@ def assign(
 def _spread(
     members: tuple[str, ...], partitions: list[TopicIdPartition], current: Mapping[str, Collection[TopicIdPartition]]
 ) -> dict[TopicIdPartition, list[str]]:
-    """Return the members for each partition: equally many for each, and as many current ones as an even load allows."""
+    """Choose the members for each partition, equally many for each. Keep current assignments as far as an even load allows."""
     readers: dict[TopicIdPartition, list[str]] = {partition: [] for partition in partitions}
     members_per_partition = -(-len(members) // len(partitions))
     quota, extras = divmod(members_per_partition * len(partitions), len(members))

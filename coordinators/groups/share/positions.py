@@ -40,6 +40,7 @@ class Positions:
         self._journal = context.journal
 
     def on_loaded(self, now: float) -> None:
+        """Drop the positions of deleted topics, adapt the rest to the cluster's level, and start the dead-letter reminders."""
         self.drop_deleted_topics()
         self.fit_level()
         for group in share_groups_in(self._context):
