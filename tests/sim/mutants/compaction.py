@@ -8,7 +8,10 @@ COMPACTION: tuple[Mutant, ...] = (
         breaks="The last record of each key stays.",
         needs="Any compaction.",
         edits=(
-            edit("quorumlog.partitions.compaction.record_filter:RecordFilter._kept", ("and offset >= get(", "and offset > get(")),
+            edit(
+                "quorumlog.partitions.compaction.record_filter:RecordFilter._kept",
+                ("and offset >= last_offset_of(", "and offset > last_offset_of("),
+            ),
         ),
         seeds=10,
         judge="compaction",

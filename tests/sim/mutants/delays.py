@@ -9,7 +9,7 @@ DELAYS: tuple[Mutant, ...] = (
         name="delivers-what-was-aborted",
         breaks="A delayed record of an aborted transaction is never delivered.",
         needs="An aborted transaction with a delayed record.",
-        edits=(edit(f"{SCHEDULE}._settlement", ("one.producer_id != producer_id", "True")),),
+        edits=(edit(f"{SCHEDULE}._settlement", ("transaction.producer_id != producer_id", "True")),),
         seeds=4,
         judge="delays",
     ),

@@ -31,7 +31,10 @@ DISASTER_RECOVERY: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.node.features.mirror.offsets:PositionCopier._write",
-                ("min(one.offset, ends.offsets[tp])", "ends.offsets[tp] if self.IS_SHARE else min(one.offset, ends.offsets[tp])"),
+                (
+                    "min(position.offset, ends.offsets[tp])",
+                    "ends.offsets[tp] if self.IS_SHARE else min(position.offset, ends.offsets[tp])",
+                ),
             ),
         ),
         seeds=24,
@@ -41,7 +44,7 @@ DISASTER_RECOVERY: tuple[Mutant, ...] = (
         name="mirror-drops-offsets",
         breaks="A consumer group continues at its committed offsets.",
         needs="A promotion with a consumer group.",
-        edits=(edit("quorumlog.node.features.mirror.offsets:ConsumerOffsets._offsets_in", ("one.committed_offset", "-1")),),
+        edits=(edit("quorumlog.node.features.mirror.offsets:ConsumerOffsets._offsets_in", ("partition.committed_offset", "-1")),),
         seeds=24,
         judge="everything",
     ),
@@ -52,7 +55,7 @@ DISASTER_RECOVERY: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.node.features.mirror.resources:_own_settings",
-                ("== SettingSource.GROUP", "== SettingSource.GROUP and 'lock' not in one.name"),
+                ("== SettingSource.GROUP", "== SettingSource.GROUP and 'lock' not in config.name"),
             ),
         ),
         seeds=24,

@@ -167,7 +167,7 @@ GROUPS: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.coordinators.groups.offsets:Offsets.load",
-                ('int.from_bytes(key[-4:], "big", signed=True)', "max(place)"),
+                ('int.from_bytes(key[-4:], "big", signed=True)', "max(partitions)"),
             ),
         ),
         seeds=40,

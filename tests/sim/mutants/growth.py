@@ -37,7 +37,7 @@ GROWTH: tuple[Mutant, ...] = (
         edits=(
             edit(
                 f"{GROUPS}.classic.withholding:Withholding.watch_unassigned",
-                ("self._watch(group, lacking, now)", "self._watch(group, {}, now)"),
+                ("self._watch(group, unassigned, now)", "self._watch(group, {}, now)"),
             ),
         ),
         seeds=200,

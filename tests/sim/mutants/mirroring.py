@@ -80,7 +80,7 @@ MIRRORING: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.node.features.mirror.offsets:PositionCopier._write",
-                ("min(one.offset, ends.offsets[tp])", "one.offset"),
+                ("min(position.offset, ends.offsets[tp])", "position.offset"),
             ),
             edit("quorumlog.node.features.mirror.offsets:PositionCopier._ends_after", ("not now.has_level", "True")),
         ),

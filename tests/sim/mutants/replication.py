@@ -116,7 +116,12 @@ REPLICATION: tuple[Mutant, ...] = (
         name="joins-too-early",
         breaks="The ISR grows only by a follower that has all that is committed (rule 4).",
         needs="A follower that catches up (after a crash, a pause, a cut) while records keep coming.",
-        edits=(edit(f"{CORE}._may_join", ("reached = max(self.high_watermark, self._epoch_start_offset)", "reached = 0")),),
+        edits=(
+            edit(
+                f"{CORE}._may_join",
+                ("required_offset = max(self.high_watermark, self._epoch_start_offset)", "required_offset = 0"),
+            ),
+        ),
         seeds=40,
     ),
     Mutant(

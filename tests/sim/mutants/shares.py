@@ -20,7 +20,7 @@ SHARES: tuple[Mutant, ...] = (
         name="stores-without-the-lease",
         breaks="Only the leader that has loaded a position last may store it.",
         needs="A reset, or a deposed leader that reaches the coordinator after its successor has.",
-        edits=(edit(f"{POSITIONS}._store", ("held is None or held.stored.lease != request.lease", "held is None")),),
+        edits=(edit(f"{POSITIONS}._store", ("position is None or position.stored.lease != request.lease", "position is None")),),
         judge="unit",
     ),
     Mutant(
@@ -66,7 +66,8 @@ SHARES: tuple[Mutant, ...] = (
         needs="An aborted transaction in a topic that such a group reads.",
         edits=(
             edit(
-                "quorumlog.partitions.results:ReadResult.is_aborted", ("one.first_offset <= header", "one.first_offset < header")
+                "quorumlog.partitions.results:ReadResult.is_aborted",
+                ("transaction.first_offset <= header", "transaction.first_offset < header"),
             ),
         ),
         seeds=20,
@@ -76,7 +77,7 @@ SHARES: tuple[Mutant, ...] = (
         name="skips-what-follows-an-abort",
         breaks="An abort hides only the records of its own transaction.",
         needs="A producer that aborts and then commits, and one read that has both.",
-        edits=(edit("quorumlog.partitions.results:ReadResult.is_aborted", (" <= one.last_offset", "")),),
+        edits=(edit("quorumlog.partitions.results:ReadResult.is_aborted", (" <= transaction.last_offset", "")),),
         judge="unit",
     ),
     Mutant(

@@ -72,10 +72,10 @@ STORAGE: tuple[Mutant, ...] = (
             edit(
                 "quorumlog.partitions.log.recovery:_Recovery._scan_from",
                 (
-                    "            self._note(found,",
-                    "            if found.header.base_offset >= self.recovery_point:\n"
-                    "                raise DamagedBatch(current, found.position, expected, 'behind the checkpoint')\n"
-                    "            self._note(found,",
+                    "            self._note(batch,",
+                    "            if batch.header.base_offset >= self.recovery_point:\n"
+                    "                raise DamagedBatch(current, batch.position, expected, 'behind the checkpoint')\n"
+                    "            self._note(batch,",
                 ),
             ),
         ),
@@ -125,7 +125,7 @@ STORAGE: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.partitions.log.recovery:_Recovery._end_at",
-                ("if not is_damage and is_half_written(bad, self.segment_bytes):", "if True:"),
+                ("if not is_damage and is_half_written(damaged, self.segment_bytes):", "if True:"),
             ),
             edit(
                 "quorumlog.partitions.log.recovery:_Recovery._open_segments",
@@ -171,7 +171,7 @@ STORAGE: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.partitions.log.scan:cut_to_batches",
-                (": behind]) != crc:", ": behind]) != crc and offset < following <= limit:"),
+                (": batch_end]) != crc:", ": batch_end]) != crc and offset < batch_next_offset <= limit:"),
             ),
         ),
         judge="unit",
@@ -220,7 +220,7 @@ STORAGE: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.partitions.replication.replica:ReplicaCore.release",
-                ("seen.is_fetching = seen.is_awaited = False", "seen.is_fetching = follower in self.effective_isr"),
+                ("progress.is_fetching = progress.is_awaited = False", "progress.is_fetching = follower in self.effective_isr"),
             ),
         ),
         judge="unit",
@@ -253,7 +253,10 @@ STORAGE: tuple[Mutant, ...] = (
         breaks="A follower's index says where in the segment's file a batch lies, not where in the message.",
         needs="A follower that took several messages into one segment, then leads, and is read from the middle of its log.",
         edits=(
-            edit("quorumlog.partitions.log.log:Log._append_run", ("active.size + at - start", "at - start + bool(active.size)")),
+            edit(
+                "quorumlog.partitions.log.log:Log._append_run",
+                ("active.size + position - start", "position - start + bool(active.size)"),
+            ),
         ),
         seeds=40,
     ),
@@ -274,7 +277,7 @@ STORAGE: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.partitions.log.retention:retained_from",
-                ("segment.next_offset > high_watermark or not (is_too_many", "not (is_too_many"),
+                ("segment.next_offset > high_watermark or not (exceeds_size", "not (exceeds_size"),
             ),
         ),
         seeds=80,

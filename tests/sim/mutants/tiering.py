@@ -35,7 +35,10 @@ TIERING: tuple[Mutant, ...] = (
         "keeps-only-aborts-that-end-inside",
         "An object lists each aborted transaction that overlaps it.",
         "An aborted transaction whose marker is in a later object than its records.",
-        edit("quorumlog.node.features.tiering.packing:pack_local", ("one.first_offset < end", "one.last_offset < scan.offset")),
+        edit(
+            "quorumlog.node.features.tiering.packing:pack_local",
+            ("transaction.first_offset < end", "transaction.last_offset < scan.offset"),
+        ),
         seeds=40,
     ),
     _in_cluster(
@@ -132,7 +135,9 @@ TIERING: tuple[Mutant, ...] = (
         "cuts-only-once",
         "A transaction that loses records to the cut is removed from its other partitions.",
         "A restore, and a transaction after an incomplete one.",
-        edit("quorumlog.node.recovery.cut:find_cut", ("waiting.append(whole[place].pop())", "whole[place].pop()")),
+        edit(
+            "quorumlog.node.recovery.cut:find_cut", ("incomplete.append(complete[partition].pop())", "complete[partition].pop()")
+        ),
     ),
     _in_unit_test(
         "deletes-timers-before-their-copies-are-uploaded",
@@ -184,8 +189,9 @@ TIERING: tuple[Mutant, ...] = (
         edit(
             "quorumlog.node.features.tiering.catalog:Catalog.exchange",
             (
-                "await self.commit(old, new, names)",
-                "await self._shared.bucket.delete([self.directory + name for name in names]); await self.commit(old, new)",
+                "await self.commit(old, new, obsolete_names)",
+                "await self._shared.bucket.delete([self.directory + name for name in obsolete_names]); "
+                "await self.commit(old, new)",
             ),
         ),
     ),
@@ -213,7 +219,7 @@ TIERING: tuple[Mutant, ...] = (
         "pages-keep-their-size",
         "The recorded size omits the deleted records of a page.",
         "Retention in a manifest with pages.",
-        edit("quorumlog.node.features.tiering.catalog:Catalog.without_deleted", (" - size_of(gone)", "")),
+        edit("quorumlog.node.features.tiering.catalog:Catalog.without_deleted", (" - size_of(expired)", "")),
     ),
     _in_cluster(
         "orphans-by-one-page",
