@@ -181,7 +181,8 @@ def _rest(data: bytes, header: BatchHeader, kept: list[tuple[int, int]], config:
     newest = newest_timestamp(header, data, (start for start, _ in kept))
     records = b"".join([data[start:end] for start, end in kept])
     wanted = wanted_compression(config)
-    level = None if wanted is None else level_of(wanted, config)
+    # A level belongs to one codec. If the batch has another one, the inspection converts the result, and checks its size.
+    level = level_of(wanted, config) if wanted is not None and wanted == header.compression else None
     rest = rebuilt(header, records, record_count=len(kept), newest_timestamp=newest, level=level)
     assert read_header(rest).last_offset_delta == header.last_offset_delta
     return rest

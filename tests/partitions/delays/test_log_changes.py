@@ -87,6 +87,15 @@ def test_batches_have_the_compression_of_the_topic_and_the_time_of_their_own_rec
     assert [(one.compression, one.max_timestamp - START_MS) for one in headers] == [(Compression.ZSTD, 0), (Compression.ZSTD, 6)]
 
 
+def test_the_level_of_the_topic_is_not_applied_to_the_codec_of_the_producer():
+    """gzip has no level 19."""
+    stage = Stage(compression_type="zstd", compression_zstd_level=19)
+    stage.send([record(b"now"), later(b"v")], compression=Compression.GZIP)
+    assert delivered(stage) == [b"v"]
+    headers = [header for _, _, data in stored(stage.partition) if not (header := read_header(data)).is_control]
+    assert [header.compression for header in headers] == [Compression.ZSTD] * 2
+
+
 def test_a_deletion_of_an_earlier_role_moves_no_record():
     stage = Stage()
     stage.send([record(b"later", deliver_after_ms=60_000)])
