@@ -49,6 +49,25 @@ def mixed_stage(policy: str = "bidirectional") -> Stage:
 # --- upgrade
 
 
+def test_a_member_with_an_empty_list_of_partitions_can_leave_after_the_last_owner() -> None:
+    """A classic assignor may name a topic without partitions for a surplus member."""
+    stage = Stage({"t": 1})
+    for number in range(2):
+        stage.classic_join("", "t", group_instance_id=f"instance-{number}")
+    stage.wait(10)
+    owner, surplus = classic_group(stage).members
+    assignments = [
+        {"member_id": owner, "assignment": write_assignment({"t": (0,)}, 3)},
+        {"member_id": surplus, "assignment": write_assignment({"t": ()}, 3)},
+    ]
+    stage.classic_sync(owner, 1, group_instance_id="instance-0", assignments=assignments)
+    stage.join("k", "t")
+    for member in (owner, surplus):
+        assert stage.classic_leave({"member_id": member})["error_code"] == ErrorCode.none
+    assert list(stage.group().members) == ["k"]
+    stage.check_log()
+
+
 def test_a_classic_group_is_upgraded_when_a_member_of_the_new_protocol_joins_and_nobody_stops_before_it_must() -> None:
     stage = classic_stage()
     c = stage.name

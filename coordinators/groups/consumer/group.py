@@ -254,7 +254,9 @@ class ConsumerGroup:
         member.position = position
 
     def _disown(self, member_id: str, topic_id: UUID, partitions: list[int]) -> None:
-        owners = self._owners[topic_id]
+        owners = self._owners.get(topic_id)
+        if owners is None:  # a classic assignor has given the member this topic without partitions
+            return
         for partition in partitions:
             if owners.get(partition) == member_id:
                 del owners[partition]
