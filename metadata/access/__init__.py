@@ -1,4 +1,4 @@
-"""Who may do what: access control lists, credentials, delegation tokens and quotas.
+"""Access control in the metadata: access control lists, credentials, delegation tokens and quotas.
 
 Change here: which rules, users and quotas are accepted.
 """

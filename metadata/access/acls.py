@@ -10,13 +10,16 @@ from .entries import ACL_ORDER, Acl
 from .records import AclRecord
 from .requests import AclFilter, CreateAcls, DeleteAcls, DeleteAclsReply, DeletedAcls, ItemResult, ItemResults
 
-ACLS_MAX = 100_000  # in the cluster: an image with so many takes 50 MB
+ACLS_MAX = 100_000  # in the cluster: an image with this many takes 50 MB
 DELETED_AT_ONCE_MAX = 10_000  # as in Kafka: the controller handles nothing else meanwhile
 TEXT_CHARACTERS_MAX = 1_000  # of a name, a principal or a host; a longer resource name needs an ACL for its prefix
 
 
 def create_acls(draft: Draft, request: CreateAcls) -> ItemResults:
-    """A rule that exists already is created again without a change, as in Kafka."""
+    """Add the ACLs of the request to the draft, and return a result for each.
+
+    As in Kafka, creating an ACL that already exists succeeds and changes nothing.
+    """
     return ItemResults(tuple(_create(draft, acl) for acl in request.acls))
 
 
@@ -33,7 +36,10 @@ def _create(draft: Draft, acl: Acl) -> ItemResult:
 
 
 def delete_acls(draft: Draft, request: DeleteAcls) -> DeleteAclsReply:
-    """Each rule is in the result of the first filter that selects it. Raises POLICY_VIOLATION if there are too many."""
+    """Delete the ACLs that match the request's filters, and return them by filter.
+
+    Each ACL is listed under the first filter that matches it. Raises POLICY_VIOLATION if too many match.
+    """
     deleted = []
     for one in request.filters:
         acls = tuple(selected(draft.image.access.acls, one))
@@ -47,7 +53,7 @@ def delete_acls(draft: Draft, request: DeleteAcls) -> DeleteAclsReply:
 
 
 def check_acl(acl: Acl) -> None:
-    """Raises INVALID_REQUEST for a rule that could never apply, or that only a filter can have."""
+    """Validate a new ACL. Raises INVALID_REQUEST if it could never apply, or has a value that only a filter can have."""
     for name, value in (("resource type", acl.resource_type), ("operation", acl.operation), ("permission", acl.permission)):
         if value in (ResourceType.ANY, Operation.ANY, Permission.ANY):
             raise _invalid(f"the {name} of an ACL is ANY, which only a filter can have")
@@ -73,11 +79,12 @@ def _invalid(message: str) -> ClusterError:
 
 
 def selected(acls: Iterable[Acl], wanted: AclFilter) -> list[Acl]:
-    """The rules that the filter selects, in a fixed order."""
+    """Return the ACLs that match the filter, in a fixed order."""
     return sorted((acl for acl in acls if is_selected(acl, wanted)), key=ACL_ORDER)
 
 
 def is_selected(acl: Acl, wanted: AclFilter) -> bool:
+    """Return whether the ACL matches every field of the filter."""
     return (
         wanted.resource_type in (ResourceType.ANY, acl.resource_type)
         and wanted.operation in (Operation.ANY, acl.operation)
@@ -99,7 +106,7 @@ def _is_pattern_selected(acl: Acl, wanted: AclFilter) -> bool:
 
 
 def applies_to(acl: Acl, name: str) -> bool:
-    """Whether the rule is about the resource of this name."""
+    """Return whether the ACL's resource pattern (literal, wildcard or prefix) covers the resource with this name."""
     if acl.pattern_type is PatternType.PREFIXED:
         return name.startswith(acl.resource_name)
     return acl.resource_name in (name, WILDCARD)

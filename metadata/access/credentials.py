@@ -13,7 +13,10 @@ ITERATIONS_MIN, ITERATIONS_MAX = 4_096, 16_384
 
 
 def alter_credentials(draft: Draft, request: AlterCredentials) -> ItemResults:
-    """If one change of a user is refused, none of its changes is made."""
+    """Set or delete SCRAM credentials, and return a result for each change.
+
+    If one change of a user is refused, none of that user's changes is made.
+    """
     named = Counter((change.user, change.mechanism) for change in request.changes)
     refusals: dict[str, ItemResult] = {}
     for change in request.changes:
@@ -31,7 +34,10 @@ def alter_credentials(draft: Draft, request: AlterCredentials) -> ItemResults:
 
 
 def _delete_tokens(draft: Draft, users: set[str]) -> None:
-    """Of those that have no credential any more: somebody who may not log in must not continue with a delegation token."""
+    """Delete the delegation tokens of those `users` that have no credential left.
+
+    A user that can no longer log in must not keep access through a token.
+    """
     access = draft.image.access
     gone = {f"User:{user}" for user in users if not any((user, mechanism) in access.credentials for mechanism in ScramMechanism)}
     if gone:
@@ -40,6 +46,7 @@ def _delete_tokens(draft: Draft, users: set[str]) -> None:
 
 
 def _check(draft: Draft, change: CredentialChange, *, times_named: int) -> None:
+    """Validate one change of a credential. `times_named` is how often the request changes this user and mechanism."""
     user, name, credential = change.user, change.mechanism.sasl_name, change.credential
     if not user:
         raise ClusterError(ErrorCode.unacceptable_credential, "the name of the user is empty")

@@ -1,4 +1,4 @@
-"""What the cluster image knows of access: values that never change, in maps that every image shares."""
+"""The ACLs, credentials, quotas and tokens in the cluster image: immutable values, in maps that successive images share."""
 
 from dataclasses import dataclass, field
 from enum import IntEnum
@@ -8,12 +8,15 @@ from quorumlog.wire.acls import Operation, PatternType, Permission, ResourceType
 
 from ..persistent import Map
 
-DEFAULT_ENTITY = ""  # the name of a quota's entity that stands for all which have no quota of their own
+DEFAULT_ENTITY = ""  # in a QuotaEntity: every user, client id or address that has no quota of its own
 
 
 @dataclass(frozen=True, slots=True, order=True)
 class Acl:
-    """One rule. It is its own key: an equal rule is the same one."""
+    """An access control rule: it allows or denies an operation on resources to a principal.
+
+    An ACL has no id. Two ACLs with equal fields are the same ACL.
+    """
 
     resource_type: ResourceType
     pattern_type: PatternType  # LITERAL or PREFIXED
@@ -25,18 +28,18 @@ class Acl:
 
 
 ACL_ORDER = attrgetter(*Acl.__slots__)
-"""As the order of the class, but many times faster."""
+"""A sort key that gives the natural order of `Acl`, but is many times faster."""
 
 
 class ScramMechanism(IntEnum):
-    """With the numbers of KIP-554."""
+    """A SCRAM mechanism, with its number from KIP-554."""
 
     SCRAM_SHA_256 = 1
     SCRAM_SHA_512 = 2
 
     @property
     def sasl_name(self) -> str:
-        """As clients name it, such as `SCRAM-SHA-256`."""
+        """The name that clients use for the mechanism, such as `SCRAM-SHA-256`."""
         return self.name.replace("_", "-")
 
 
@@ -52,7 +55,10 @@ class ScramCredential:
 
 @dataclass(frozen=True, slots=True)
 class QuotaEntity:
-    """Whom a quota limits: None is not part of it, DEFAULT_ENTITY means all without a quota of their own (KIP-546)."""
+    """The user, client id or IP address that a quota limits (KIP-546).
+
+    A field that is None is not part of the entity. DEFAULT_ENTITY means all that have no quota of their own.
+    """
 
     user: str | None = None
     client_id: str | None = None
@@ -68,14 +74,17 @@ class DelegationToken:
     renewers: tuple[str, ...]
     issued_ms: int
     expires_ms: int
-    max_ms: int  # no renewal goes beyond
+    max_ms: int  # a renewal cannot extend the token beyond this time
 
 
 @dataclass(frozen=True, slots=True)
 class Access:
-    """Part of the image. Each map stays the same object as long as nothing in it changes, so that caches can compare it."""
+    """The part of the image that contains ACLs, credentials, quotas, delegation tokens and tenants.
 
-    acls: Map[Acl, bool] = field(default_factory=Map)  # to True
+    Each map stays the same object as long as nothing in it changes, so that caches can compare it by identity.
+    """
+
+    acls: Map[Acl, bool] = field(default_factory=Map)  # used as a set: every value is True
     credentials: Map[tuple[str, ScramMechanism], ScramCredential] = field(default_factory=Map)
     quotas: Map[QuotaEntity, Map[str, float]] = field(default_factory=Map)
     tokens: Map[str, DelegationToken] = field(default_factory=Map)

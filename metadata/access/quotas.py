@@ -12,17 +12,17 @@ from .records import QuotaRecord
 from .requests import AlterQuotas, ItemResult, ItemResults, QuotaChange, QuotaChanges
 
 PRODUCER_BYTE_RATE, CONSUMER_BYTE_RATE = "producer_byte_rate", "consumer_byte_rate"  # bytes/s on each broker
-REQUEST_PERCENTAGE = "request_percentage"  # of one processor's time, on each broker
+REQUEST_PERCENTAGE = "request_percentage"  # of one CPU core's time, on each broker
 CONTROLLER_MUTATION_RATE = "controller_mutation_rate"  # partitions created or deleted per second
 CONNECTION_CREATION_RATE = "connection_creation_rate"  # connections/s on each broker
 OF_CLIENTS = (PRODUCER_BYTE_RATE, CONSUMER_BYTE_RATE, REQUEST_PERCENTAGE, CONTROLLER_MUTATION_RATE)
 OF_ADDRESSES = (CONNECTION_CREATION_RATE,)
 NAME_LENGTH_MAX = 256  # of a user or client id with quotas; longer names of clients are compared up to here
-WHOLE = (PRODUCER_BYTE_RATE, CONSUMER_BYTE_RATE, CONNECTION_CREATION_RATE)
+WHOLE = (PRODUCER_BYTE_RATE, CONSUMER_BYTE_RATE, CONNECTION_CREATION_RATE)  # their values must be whole numbers
 
 
 def alter_quotas(draft: Draft, request: AlterQuotas) -> ItemResults:
-    """All changes of an entity are made, or none."""
+    """Set or delete quotas, and return a result for each entity. The changes of one entity are made together or not at all."""
     results = [draft.attempt(partial(_alter, draft, one), keep=not request.validate_only) for one in request.entities]
     return ItemResults(
         tuple(ItemResult(result.code, result.message) if isinstance(result, ClusterError) else result for result in results)
@@ -30,6 +30,7 @@ def alter_quotas(draft: Draft, request: AlterQuotas) -> ItemResults:
 
 
 def _alter(draft: Draft, wanted: QuotaChanges) -> ItemResult:
+    """Validate the quota changes of one entity, and add a record for each value that differs from the current one."""
     check_entity(wanted.entity)
     for change in wanted.changes:
         _check_change(wanted.entity, change)
@@ -40,7 +41,10 @@ def _alter(draft: Draft, wanted: QuotaChanges) -> ItemResult:
 
 
 def check_entity(entity: QuotaEntity) -> None:
-    """Raises INVALID_REQUEST for an entity that is nobody, or a mixture that no quota can have."""
+    """Validate the entity of a quota.
+
+    Raises INVALID_REQUEST if it is empty, combines an IP address with a user or client id, or has an invalid name or address.
+    """
     is_client = entity.user is not None or entity.client_id is not None
     if not is_client and entity.ip is None:
         raise ClusterError(ErrorCode.invalid_request, "a quota without an entity; allowed are user, client-id and ip")
@@ -53,7 +57,7 @@ def check_entity(entity: QuotaEntity) -> None:
 
 
 def _check_address(text: str) -> None:
-    """Raises INVALID_REQUEST for an address that no client can have. An IPv6 address must have its shortest form."""
+    """Validate an IP address. Raises INVALID_REQUEST if it is malformed, or is an IPv6 address not in its shortest form."""
     try:
         address = str(ipaddress.ip_address(text))
     except ValueError:

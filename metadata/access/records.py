@@ -1,4 +1,4 @@
-"""The records of access in the metadata log, and what each does to the image."""
+"""The records of the metadata log for ACLs, credentials, quotas and tokens, and how each changes the image."""
 
 from collections.abc import Iterator
 from dataclasses import replace
@@ -11,14 +11,14 @@ from .entries import ACL_ORDER, Access, Acl, DelegationToken, QuotaEntity, Scram
 
 
 class AclRecord(Value, frozen=True):
-    """A rule is in force from now on, or not any more."""
+    """A metadata record that creates an ACL (`is_in_force`) or deletes it."""
 
     acl: Acl
     is_in_force: bool
 
 
 class CredentialRecord(Value, frozen=True):
-    """A user's credential for one mechanism; None: it is deleted."""
+    """A metadata record that sets a user's credential for one SCRAM mechanism, or deletes it (None)."""
 
     user: str
     mechanism: ScramMechanism
@@ -26,7 +26,7 @@ class CredentialRecord(Value, frozen=True):
 
 
 class QuotaRecord(Value, frozen=True):
-    """One limit of an entity; None: it is deleted."""
+    """A metadata record that sets one quota of an entity, or deletes it (None)."""
 
     entity: QuotaEntity
     key: str
@@ -34,7 +34,7 @@ class QuotaRecord(Value, frozen=True):
 
 
 class TokenRecord(Value, frozen=True):
-    """A delegation token was created or renewed; None: it is deleted."""
+    """A metadata record that creates or renews a delegation token, or deletes it (None)."""
 
     token_id: str
     token: DelegationToken | None
@@ -44,7 +44,7 @@ AccessRecord = AclRecord | CredentialRecord | QuotaRecord | TokenRecord
 
 
 def replay_access(access: Access, record: AccessRecord) -> Access:
-    """The state after one more record. A deletion of what does not exist changes nothing."""
+    """Return the access state with the record applied. Deleting something that does not exist changes nothing."""
     match record:
         case AclRecord(acl, is_in_force):
             return replace(access, acls=access.acls.put(acl, True if is_in_force else None))
@@ -60,7 +60,7 @@ def replay_access(access: Access, record: AccessRecord) -> Access:
 
 
 def records_that_make_access(access: Access) -> Iterator[AccessRecord]:
-    """Everything, in one fixed order."""
+    """Yield the records whose replay rebuilds all ACLs, credentials, quotas and tokens, in a fixed order."""
     for acl in sorted(access.acls, key=ACL_ORDER):
         yield AclRecord(acl, is_in_force=True)
     for (user, mechanism), credential in sorted(access.credentials.items(), key=lambda item: item[0]):
@@ -72,4 +72,5 @@ def records_that_make_access(access: Access) -> Iterator[AccessRecord]:
 
 
 def _order(entity: QuotaEntity) -> tuple[tuple[bool, str], ...]:
+    """Return a sort key for a quota entity, in which None precedes every name."""
     return tuple((part is not None, part or "") for part in (entity.user, entity.client_id, entity.ip))

@@ -17,7 +17,7 @@ class ItemResult(Value, frozen=True):
 
 
 class ItemResults(Value, frozen=True):
-    """One for each item, in the order of the request."""
+    """The controller's reply with a result for each item of a request, in the request's order."""
 
     items: tuple[ItemResult, ...]
 
@@ -31,7 +31,10 @@ class CreateAcls(Value, frozen=True):
 
 @dataclass(frozen=True, slots=True)
 class AclFilter:
-    """Selects rules. None and ANY match everything. With MATCH, every rule that applies to the resource of this name."""
+    """A filter that selects ACLs.
+
+    None and ANY match everything. The pattern type MATCH selects every ACL that applies to the resource with this name.
+    """
 
     resource_type: ResourceType = ResourceType.ANY
     pattern_type: PatternType = PatternType.ANY
@@ -47,7 +50,7 @@ class DeleteAcls(Value, frozen=True):
 
 
 class DeletedAcls(Value, frozen=True):
-    """What one filter matched."""
+    """The ACLs that one filter matched and deleted."""
 
     acls: tuple[Acl, ...]
 
@@ -60,7 +63,7 @@ class DeleteAclsReply(Value, frozen=True):
 
 
 class CredentialChange(Value, frozen=True):
-    """A new credential of a user, or (None) the deletion of the present one."""
+    """A new SCRAM credential for a user, or the deletion of the current one (None)."""
 
     user: str
     mechanism: ScramMechanism
@@ -68,7 +71,10 @@ class CredentialChange(Value, frozen=True):
 
 
 class AlterCredentials(Value, frozen=True):
-    """The changes of one user are made together, or refused together. The reply has a result for each change."""
+    """A request to set or delete SCRAM credentials.
+
+    The changes of one user are made together, or refused together. The reply has a result for each change.
+    """
 
     changes: tuple[CredentialChange, ...]
 
@@ -77,6 +83,8 @@ class AlterCredentials(Value, frozen=True):
 
 
 class QuotaChange(Value, frozen=True):
+    """A new value for one quota, or its deletion (None)."""
+
     key: str
     value: float | None
 
@@ -95,13 +103,13 @@ class AlterQuotas(Value, frozen=True):
 
 
 class PutToken(Value, frozen=True):
-    """Create a token, or replace one that was renewed."""
+    """A request to store a new or renewed delegation token."""
 
     token_id: str
     token: DelegationToken
 
 
 class DeleteTokens(Value, frozen=True):
-    """Tokens that do not exist are passed over."""
+    """A request to delete delegation tokens. Unknown ids are ignored."""
 
     token_ids: tuple[str, ...]

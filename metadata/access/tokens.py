@@ -8,11 +8,11 @@ from .records import TokenRecord
 from .requests import DeleteTokens, PutToken
 
 TOKENS_MAX = 100_000  # in the cluster
-OWNER_TOKENS_MAX = 1_000  # of one user, so that the others can have some, too
+OWNER_TOKENS_MAX = 1_000  # of one user, so that a single user cannot exhaust TOKENS_MAX
 
 
 def put_token(draft: Draft, request: PutToken) -> Done:
-    """Raises POLICY_VIOLATION if there are too many."""
+    """Store a new or renewed delegation token. Raises POLICY_VIOLATION if the cluster or the owner has too many."""
     tokens = draft.image.access.tokens
     if request.token_id not in tokens and len(tokens) >= TOKENS_MAX:
         raise ClusterError(ErrorCode.policy_violation, f"there are {TOKENS_MAX} delegation tokens already, as many as allowed")

@@ -1,4 +1,4 @@
-"""Alterations of settings, and what follows from them at once (KIP-339: incremental; KIP-966: the ELR ends)."""
+"""The controller's decisions on changes of settings (KIP-339), and their immediate effects, such as clearing an ELR (KIP-966)."""
 
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
@@ -41,7 +41,10 @@ from .unknown import unknown_setting
 
 
 def alter_configs(draft: Draft, request: AlterConfigs) -> AlterConfigsReply:
-    """Each resource has a result of its own; all or none of its changes are made."""
+    """Change the settings of the requested resources, and return a result for each.
+
+    The changes of one resource are made together or not at all.
+    """
     named = Counter((resource.kind, resource.name) for resource in request.resources)
     results = []
     for resource in request.resources:
@@ -53,7 +56,7 @@ def alter_configs(draft: Draft, request: AlterConfigs) -> AlterConfigsReply:
 
 
 def checked(setting: Setting, value: str | None) -> str:
-    """A value as it is kept. Raises INVALID_CONFIG."""
+    """Validate a value for the setting, and return the normalized text to store. Raises INVALID_CONFIG."""
     if value is None:
         raise ClusterError(ErrorCode.invalid_config, f"{setting.name} needs a value")
     is_secret = setting.name in SECRETS or setting.name in HIDDEN
@@ -64,6 +67,10 @@ def checked(setting: Setting, value: str | None) -> str:
 
 
 def _alter(draft: Draft, resource: ResourceChanges, times_named: int) -> None:
+    """Validate the changes of one resource's settings, and add their records and consequences to the draft.
+
+    `times_named` is how often the request names the resource. Raises ClusterError.
+    """
     if times_named > 1:
         raise ClusterError(ErrorCode.invalid_request, f"{resource.kind} {resource.name!r} is named {times_named} times")
     table, held = _table_and_values(draft.image, resource)
@@ -97,7 +104,10 @@ def _alter(draft: Draft, resource: ResourceChanges, times_named: int) -> None:
 
 
 def _taken_back(resource: ResourceChanges, held: Mapping[str, str]) -> Iterator[ConfigChange]:
-    """What a replacement does not name; all brokers' least ISR stays, which nobody may remove, and a topic's growth."""
+    """Yield a deletion for each current setting that a replacing request does not name.
+
+    Three settings stay: the brokers' min.insync.replicas, which cannot be removed, and a topic's GROWTH and CANCEL_BY_KEY.
+    """
     named = {change.key for change in resource.changes} | {GROWTH, CANCEL_BY_KEY}
     for key in sorted(held):
         if key not in named and not (resource.kind is ResourceKind.BROKER and key == MIN_INSYNC_REPLICAS):
@@ -105,7 +115,10 @@ def _taken_back(resource: ResourceChanges, held: Mapping[str, str]) -> Iterator[
 
 
 def _topics_concerned(image: Image, resource: ResourceChanges, keys: Iterable[str]) -> Iterable[str]:
-    """The topics whose features may have changed. A tenant's defaults reach a topic only when that is created or altered."""
+    """Return the topics whose features may change with these settings.
+
+    A tenant's defaults reach a topic only when the topic is created or altered.
+    """
     if resource.kind is ResourceKind.BROKER:
         return () if SWITCHES_OF_BROKERS.isdisjoint(keys) else image.topics
     if resource.kind is ResourceKind.GROUP:
@@ -135,7 +148,9 @@ def _on_changed(draft: Draft, before: Image, resource: ResourceChanges) -> None:
             if EXISTING in given:
                 _check_takeover(draft, resource.name)
             _clear_stops(draft, before, resource.name)
-            if resource.name not in draft.image.mirror_configs:  # what it has created belongs to this cluster now
+            if (
+                resource.name not in draft.image.mirror_configs
+            ):  # the mirror is deleted: what it created belongs to this cluster now
                 draft.add_all([CopiedRecord(key, None) for key, one in sorted(before.copied.items()) if one == resource.name])
         case ResourceKind.SUBSCRIPTION:
             check_subscription_config(before, draft.image, resource.name, given)
@@ -146,7 +161,10 @@ def _on_changed(draft: Draft, before: Image, resource: ResourceChanges) -> None:
 
 
 def _check_takeover(draft: Draft, mirror: str) -> None:
-    """Refuse a topic with a conflicting feature now. The mirror would meet the same refusal later, when no operator waits."""
+    """Refuse a mirror's takeover of an existing topic that has a feature which conflicts with mirroring.
+
+    The mirror would get the same refusal later, but then no operator is waiting for the result.
+    """
     image, mirrored = draft.image, draft.image.mirrored
     topics = split_list(image.mirror_configs[mirror][EXISTING])
     for topic in topics:
@@ -155,7 +173,7 @@ def _check_takeover(draft: Draft, mirror: str) -> None:
 
 
 def _clear_stops(draft: Draft, before: Image, mirror: str) -> None:
-    """When a mirror is resumed, its leaders compare their stopped partitions with the source again."""
+    """Clear the stopped partitions of a mirror that is resumed, so that their leaders compare them with the source again."""
     if (state_of(before, mirror), state_of(draft.image, mirror)) == (PAUSED, RUNNING):
         for topic in topics_of(before, mirror):
             if (mirrored := before.mirrored[topic]).stops:
@@ -163,6 +181,7 @@ def _clear_stops(draft: Draft, before: Image, mirror: str) -> None:
 
 
 def _check_share_groups(draft: Draft, before: Image, resource: ResourceChanges) -> None:
+    """Check that the cluster's level allows the share group settings, and that dead-letter topics stay usable."""
     image, is_group = draft.image, resource.kind is ResourceKind.GROUP
     for settings, feature in ((QUEUE_SETTINGS, JOB_QUEUES), (SHARE_GROUP_SETTINGS, SHARE_GROUPS)):
         if is_group and not settings.keys().isdisjoint(image.group_configs.get(resource.name, ())):
@@ -171,6 +190,10 @@ def _check_share_groups(draft: Draft, before: Image, resource: ResourceChanges) 
 
 
 def _table_and_values(image: Image, resource: ResourceChanges) -> tuple[Mapping[str, Setting], Mapping[str, str]]:
+    """Return the table of settings for the resource's kind, and the values that are set on the resource.
+
+    Raises ClusterError for an unknown topic or broker, or a missing name.
+    """
     name = resource.name
     match resource.kind:
         case ResourceKind.TOPIC:
@@ -205,7 +228,10 @@ def _table_and_values(image: Image, resource: ResourceChanges) -> tuple[Mapping[
 
 @contextmanager
 def _refusals_of(kind: ResourceKind) -> Iterator[None]:
-    """In Kafka each broker judges changes of its own settings, and says INVALID_REQUEST for INVALID_CONFIG (KAFKA-13609)."""
+    """Convert INVALID_CONFIG to INVALID_REQUEST inside the block if the resource is a broker.
+
+    In Kafka each broker validates changes of its own settings, and responds with that code (KAFKA-13609).
+    """
     try:
         yield
     except ClusterError as error:
@@ -215,7 +241,10 @@ def _refusals_of(kind: ResourceKind) -> Iterator[None]:
 
 
 def _alterable(table: Mapping[str, Setting], held: Mapping[str, str], resource: ResourceChanges, change: ConfigChange) -> Setting:
-    """Raises INVALID_CONFIG for a setting that cannot be altered while a broker runs, and for an unknown one but of brokers."""
+    """Return the definition of the setting that the change names, if it can be altered.
+
+    Raises INVALID_CONFIG for a read-only or unknown setting. Brokers accept most unknown names (`unknown.py`).
+    """
     if resource.kind is ResourceKind.BROKER and change.key not in table:
         return unknown_setting(change.key, held, table)
     setting = setting_named(table, change.key, kind=resource.kind)
@@ -227,14 +256,17 @@ def _alterable(table: Mapping[str, Setting], held: Mapping[str, str], resource: 
 
 
 def _check_operation(setting: Setting, change: ConfigChange) -> None:
-    """Raises INVALID_CONFIG, also for brokers."""
+    """Refuse APPEND and SUBTRACT on a setting that is not a list. Raises INVALID_CONFIG, also for brokers."""
     if change.operation in (ConfigOperation.APPEND, ConfigOperation.SUBTRACT) and setting.type is not SettingType.LIST:
         what = "unknown here" if setting.type is SettingType.UNKNOWN else "no list"
         raise ClusterError(ErrorCode.invalid_config, f"{setting.name[:100]} is {what}: it can be set or deleted")
 
 
 def _check_cluster_only(setting: Setting, resource: ResourceChanges, change: ConfigChange) -> None:
-    """What the controller obeys is one value for all brokers, and always there (KIP-966). Raises INVALID_CONFIG."""
+    """Refuse a cluster-wide setting for a single broker, and the deletion of the brokers' min.insync.replicas (KIP-966).
+
+    A setting that the controller uses must have one value for all brokers. Raises INVALID_CONFIG.
+    """
     if resource.kind is not ResourceKind.BROKER:
         return
     if setting.cluster_only and resource.name != CLUSTER_DEFAULT:
@@ -245,6 +277,7 @@ def _check_cluster_only(setting: Setting, resource: ResourceChanges, change: Con
 
 
 def _value_after(draft: Draft, resource: ResourceChanges, setting: Setting, change: ConfigChange) -> str | None:
+    """Return the validated value that the setting has after the change, or None if it is deleted."""
     match change.operation:
         case ConfigOperation.SET:
             return checked(setting, change.value)
@@ -257,7 +290,7 @@ def _value_after(draft: Draft, resource: ResourceChanges, setting: Setting, chan
 
 
 def _list_after(draft: Draft, resource: ResourceChanges, setting: Setting, change: ConfigChange) -> str:
-    """APPEND and SUBTRACT start from the value that counts now."""
+    """Return the value of a list setting after an APPEND or SUBTRACT, which starts from the effective value."""
     topic = resource.name if resource.kind is ResourceKind.TOPIC else None
     node_id = int(resource.name) if resource.kind is ResourceKind.BROKER and resource.name else None
     first = next(layers(setting, draft.image, draft.config.broker_defaults, topic=topic, node_id=node_id))
@@ -269,7 +302,10 @@ def _list_after(draft: Draft, resource: ResourceChanges, setting: Setting, chang
 
 
 def _follow_up(draft: Draft, before: Image, keys: set[str], topic: str | None) -> None:
-    """`topic` is the one whose settings have changed, None for those of all."""
+    """Add the records that follow from the changed `keys`: cleared ELRs, unclean elections, drains and balancing.
+
+    `topic` is the topic whose settings changed, or None if all topics may be affected.
+    """
     if MIN_INSYNC_REPLICAS in keys:
         _end_elrs(draft, before, topic)
     if UNCLEAN_LEADER_ELECTION in keys:
@@ -281,9 +317,10 @@ def _follow_up(draft: Draft, before: Image, keys: set[str], topic: str | None) -
 
 
 def _end_elrs(draft: Draft, before: Image, of_topic: str | None) -> None:
-    """Where another least ISR counts now, the ISR may commit what ELR members do not have.
+    """Clear the ELR of each partition whose effective min.insync.replicas has changed.
 
-    An ELR beside an empty ISR stays: nobody commits anything there, and it is all that knows who is complete.
+    With the new minimum, the ISR may commit records that the ELR members lack. If the ISR is empty, the ELR stays: nothing is
+    committed there, and only the ELR says which replicas are complete.
     """
     for topic, state in draft.partitions(of_topic):
         count = len(state.original)

@@ -1,4 +1,4 @@
-"""The settings of the balancer (`replicas/balancing.py`). All are of all brokers, because the controller obeys them."""
+"""The settings of the balancer (`replicas/balancing.py`). They are cluster-wide, because the controller uses them."""
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
@@ -83,7 +83,7 @@ BALANCE_SETTINGS = of_brokers(
 
 @dataclass(frozen=True, slots=True)
 class BalanceConfig:
-    """The values that apply."""
+    """The effective settings of the balancer, and its stored progress."""
 
     moves_data: bool
     spreads_leaders: bool  # also while no replicas move
@@ -95,6 +95,7 @@ class BalanceConfig:
 
 
 def balance_config(image: Image, broker_defaults: Mapping[str, str]) -> BalanceConfig:
+    """Return the effective settings of the balancer."""
     values = {
         name: setting.parse(next(layers(setting, image, broker_defaults, topic=None, node_id=None)).value)
         for name, setting in BALANCE_SETTINGS.items()
@@ -112,7 +113,7 @@ def balance_config(image: Image, broker_defaults: Mapping[str, str]) -> BalanceC
 
 
 def progress_records(image: Image, *, is_running: bool, moving: Iterable[str]) -> list[ConfigRecord]:
-    """What to log so that the next controller knows how far the balancer is. Empty if nothing has changed."""
+    """Return the records that store the balancer's progress for the next controller; none if it has not changed."""
     held: Mapping[str, str] = image.broker_configs.get(CLUSTER_DEFAULT, {})
     values = {RUN: "true" if is_running else None, MOVING: ",".join(moving) or None}
     return [ConfigRecord(ResourceKind.BROKER, CLUSTER_DEFAULT, *item) for item in values.items() if held.get(item[0]) != item[1]]

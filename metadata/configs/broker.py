@@ -37,35 +37,39 @@ MAX_CONNECTIONS = "max.connections"
 MAX_CONNECTIONS_PER_IP = "max.connections.per.ip"
 MAX_CONNECTIONS_OVERRIDES = "max.connections.per.ip.overrides"
 
-# What the controller decides by must be the same for every broker (KIP-966 demands it of the first).
+# The controller's decisions depend on these, so they must be equal on all brokers (KIP-966 requires it for the first).
 CLUSTER_ONLY = (MIN_INSYNC_REPLICAS, UNCLEAN_LEADER_ELECTION)
 
 
 def _default_of_topics(setting: Setting) -> Setting:
+    """Return the broker setting that provides the default for a topic setting."""
     name = setting.broker_name
     return replace(setting, name=name, cluster_only=name in CLUSTER_ONLY)
 
 
 def _rate(who: str) -> Setting:
+    """Define the replication throttle rate of one side: "leader" or "follower"."""
     name = f"{who}.replication.throttled.rate"
     documentation = f"Maximum number of bytes per second for all replicas in {who}.replication.throttled.replicas together."
     return Setting(name, SettingType.LONG, str(LONG_MAX), documentation)
 
 
 def _node_list(name: str, documentation: str) -> Setting:
+    """Define a cluster-wide setting whose value is a list of node ids."""
     text = f"{documentation} Can be changed for all brokers only."
     form = "node ids, separated by commas"
     return Setting(name, SettingType.LIST, "", text, pattern="0|[1-9][0-9]{0,8}", form=form, cluster_only=True)
 
 
 def _without_effect(name: str, kind: SettingType, default: str, least: int, why: str) -> Setting:
-    """Of Kafka's that tools and operators set while brokers run; what they say is kept."""
+    """Define a Kafka setting that is accepted and stored, because tools and operators set it, but has no effect."""
     most = {SettingType.SHORT: SHORT_MAX, SettingType.INT: INT_MAX}.get(kind, LONG_MAX)
     documentation = f"Has no effect: {why}."
     return Setting(name, kind, default, documentation, least=least, most=most, pattern=".*", form="any text")
 
 
 def _fixed(name: str, kind: SettingType, default: str, documentation: str, *, least: int = 0, bare: bool = False) -> Setting:
+    """Define a read-only broker setting, which cannot be altered while the node runs."""
     most = LONG_MAX if kind is SettingType.LONG else INT_MAX
     return Setting(
         name, kind, default, documentation, least=least, most=most, pattern=".*", form="any text", read_only=True, bare=bare
@@ -322,7 +326,7 @@ BROKER_SETTINGS = of_brokers(
 
 
 def broker_value(image: Image, name: str, broker_defaults: Mapping[str, str], node_id: NodeId | None = None) -> str:
-    """The text of the value that counts for this broker, or for all."""
+    """Return the effective value of a broker setting as text: for this broker, or for all if `node_id` is None."""
     return next(layers(BROKER_SETTINGS[name], image, broker_defaults, topic=None, node_id=node_id)).value
 
 
@@ -333,7 +337,10 @@ def describe_broker_config(
     *,
     names: Iterable[str] | None = None,
 ) -> list[ConfigDescription]:
-    """The entries of DescribeConfigs for one broker; for all brokers (None) only what was set for all of them, as Kafka does."""
+    """Return the DescribeConfigs entries of one broker.
+
+    If `node_id` is None, return only the settings that were set for all brokers, as Kafka does.
+    """
     own: Mapping[str, str] = {} if node_id is None else image.broker_configs.get(str(node_id), {})
     of_all: Mapping[str, str] = image.broker_configs.get(CLUSTER_DEFAULT, {})
     if node_id is None:

@@ -55,7 +55,7 @@ CLIENT_METRICS_SETTINGS = table_of(
 
 @dataclass(frozen=True, slots=True)
 class Wanted:
-    """What one client pushes. `id` changes with the rest; it is 0 if nothing is wanted."""
+    """The metrics that one client is asked to push, and the interval. `id` is a hash of both, or 0 if there are no metrics."""
 
     metrics: tuple[str, ...]
     interval_ms: int
@@ -66,7 +66,10 @@ NOTHING = Wanted((), int(CLIENT_METRICS_SETTINGS[INTERVAL].default), 0)
 
 
 def wanted_of(image: Image, client: Mapping[str, str]) -> Wanted:
-    """`client` has a value for each selector."""
+    """Return the metrics that a client should push, merged from all subscriptions that match it.
+
+    `client` has a value for each of the SELECTORS.
+    """
     matching = [given for _, given in sorted(image.client_metrics_configs.items()) if _matches(given, client)]
     metrics = sorted({metric for given in matching for metric in split_list(given.get(METRICS, ""))})
     if not metrics:
@@ -77,12 +80,13 @@ def wanted_of(image: Image, client: Mapping[str, str]) -> Wanted:
 
 
 def _matches(given: Map[str, str], client: Mapping[str, str]) -> bool:
+    """Return whether the client satisfies every SELECTOR=REGEX condition of a subscription."""
     tests = (test.partition("=") for test in split_list(given.get(MATCH, "")))
     return all(_compiled(regex).fullmatch(client[selector]) is not None for selector, _, regex in tests)
 
 
 def check_client_metrics(given: Mapping[str, str]) -> None:
-    """Raises INVALID_CONFIG for an expression that RE2 does not accept."""
+    """Validate the regular expressions of a metrics subscription. Raises INVALID_CONFIG if RE2 rejects one."""
     for test in split_list(given.get(MATCH, "")):
         _compiled(test.partition("=")[2])
 
@@ -93,7 +97,7 @@ def _compiled(regex: str) -> Any:
 
 
 def describe_client_metrics(image: Image, name: str, *, names: Iterable[str] | None = None) -> list[ConfigDescription]:
-    """The entries of DescribeConfigs: none for a subscription that does not exist, as in Kafka."""
+    """Return the DescribeConfigs entries of a metrics subscription; none if it does not exist, as in Kafka."""
     given = image.client_metrics_configs.get(name)
     if given is None:
         return []

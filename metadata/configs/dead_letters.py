@@ -1,4 +1,4 @@
-"""Whether a topic can be the dead-letter topic of a share group. A topic that could drop or refuse a record cannot."""
+"""Checks of the dead-letter topics of share groups. A topic that could drop or refuse a record cannot be one."""
 
 from collections.abc import Iterable, Mapping
 
@@ -15,7 +15,7 @@ from .topic import TOPIC_SETTINGS
 
 
 def why_unusable(image: Image, topic: str, broker_defaults: Mapping[str, str]) -> str | None:
-    """None if the topic can take dead-letter records, or will be created for them."""
+    """Return why the topic cannot take dead-letter records, or None if it can, or will be created for them."""
     if topic not in image.topics:
         is_created = coordinator_value(DEAD_LETTER_CREATION, broker_defaults)
         return None if is_created else f"it does not exist; create it with {TAKES_DEAD_LETTERS}=true"
@@ -26,7 +26,10 @@ def why_unusable(image: Image, topic: str, broker_defaults: Mapping[str, str]) -
 
 
 def check_dead_letter_topics(before: Image, after: Image, groups: Iterable[str], broker_defaults: Mapping[str, str]) -> None:
-    """Raises INVALID_CONFIG if a change gives one of these groups an unusable topic, or makes its topic unusable."""
+    """Refuse a change that gives one of these groups an unusable dead-letter topic, or makes its topic unusable.
+
+    Raises INVALID_CONFIG.
+    """
     for group_id in sorted(groups):
         topic = dead_letter_topic(after, group_id)
         if topic and topic != dead_letter_topic(before, group_id):
@@ -41,7 +44,10 @@ def check_dead_letter_topics(before: Image, after: Image, groups: Iterable[str],
 
 
 def _why_misnamed(image: Image, topic: str, broker_defaults: Mapping[str, str]) -> str | None:
-    """Checked only when a group gets the topic: the name stays valid if its tenant is deleted."""
+    """Return why this name is not allowed for a dead-letter topic, or None if it is allowed.
+
+    This is checked only when a group gets the topic, so the name stays valid if its tenant is deleted.
+    """
     tenant = tenants_of(image).owner(topic)
     prefix = str(coordinator_value(DEAD_LETTER_PREFIX, broker_defaults))
     if tenant is not None and not topic.startswith(prefix):
@@ -52,5 +58,6 @@ def _why_misnamed(image: Image, topic: str, broker_defaults: Mapping[str, str]) 
 
 
 def dead_letter_topic(image: Image, group_id: str) -> str:
+    """Return the name of the group's dead-letter topic, or "" if it has none."""
     settings: Mapping[str, str] = image.group_configs.get(group_id, {})
     return settings.get(DEAD_LETTER_TOPIC, "")

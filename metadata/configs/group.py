@@ -1,7 +1,7 @@
-"""The settings of groups and of their coordinators: as the code that obeys them reads them, and as tables of names.
+"""The settings of groups and of their coordinators: their tables, and `GroupConfig` with the effective values.
 
-A broker's are read when its node starts (as in Kafka). A group may have its own, altered while it lives, within bounds that are
-the broker's: the GROUP resource of KIP-848. `share.py` has those of share groups.
+As in Kafka, a broker's settings are read when its node starts. A group can have its own values (the GROUP resource of KIP-848),
+which can be altered at any time, within the broker's bounds. `share.py` has the settings of share groups.
 """
 
 from collections.abc import Iterable, Mapping
@@ -36,7 +36,7 @@ from .share import SHARE_BROKER_SETTINGS, SHARE_GROUP_SETTINGS, ShareConfig
 
 @dataclass(frozen=True, slots=True)
 class GroupConfig:
-    """Kafka's broker and group settings that we implement, in Kafka's meaning and units; fields are named as in the table."""
+    """The effective settings of one group and its coordinator. Fields have Kafka's names, meanings and units."""
 
     group_min_session_timeout_ms: int = 6_000
     group_max_session_timeout_ms: int = 1_800_000
@@ -59,7 +59,7 @@ SESSION_TIMEOUT = "consumer.session.timeout.ms"
 HEARTBEAT_INTERVAL = "consumer.heartbeat.interval.ms"
 
 
-# What a broker has as the coordinator of groups, by the names that Kafka gives a broker's settings.
+# The settings of a broker in its role as group coordinator, under Kafka's names.
 COORDINATOR_SETTINGS = of_brokers(
     [
         int_setting(
@@ -157,7 +157,7 @@ COORDINATOR_SETTINGS = of_brokers(
     read_only=True,
 )
 
-# What a group may have of its own; `broker_name` is where the value comes from that it has otherwise.
+# The settings that can be set on a group. `broker_name` is the broker setting that provides the default.
 GROUP_SETTINGS = table_of(
     [
         int_setting(
@@ -180,19 +180,20 @@ GROUP_SETTINGS = table_of(
 
 
 def coordinator_value(name: str, broker_defaults: Mapping[str, str]) -> Value:
-    """What counts for a coordinator's setting, in its type."""
+    """Return the typed value of a coordinator's setting: from the node's configuration, or the default."""
     setting = COORDINATOR_SETTINGS[name]
     return setting.value_of(broker_defaults.get(name, setting.default))
 
 
 def effective_group_config(image: Image, group_id: str, broker_defaults: Mapping[str, str]) -> GroupConfig:
-    """The settings that count for a group whose coordinator is this broker. Cheap enough for each request."""
+    """Return the effective settings of a group that this broker coordinates. Cheap enough to call for each request."""
     is_pushed = image.level >= QUEUES and group_id in image.subscription_configs
     return _group_config(frozenset(broker_defaults.items()), image.group_configs.get(group_id), is_pushed)
 
 
 @lru_cache(maxsize=1024)
 def _group_config(static: frozenset[tuple[str, str]], given: Map[str, str] | None, is_pushed: bool) -> GroupConfig:
+    """Build a group's effective settings from the broker's static configuration and the group's own values."""
     broker_defaults = dict(static)
     own = {
         name: _within_bounds(name, _group_value(name, given or {}, broker_defaults), broker_defaults) for name in GROUP_SETTINGS
@@ -207,26 +208,27 @@ def _group_config(static: frozenset[tuple[str, str]], given: Map[str, str] | Non
 
 
 def _group_value(name: str, given: Mapping[str, str], broker_defaults: Mapping[str, str]) -> Value:
+    """Return the typed value of a group setting: the group's own, else the broker's, else the default."""
     setting = GROUP_SETTINGS[name]
     return setting.value_of(given.get(name, broker_defaults.get(setting.broker_name, setting.default)))
 
 
 def check_coordinator_config(broker_defaults: Mapping[str, str]) -> None:
-    """What a node may be started with. Raises INVALID_CONFIG."""
+    """Validate the coordinator's settings in the configuration with which a node starts. Raises INVALID_CONFIG."""
     for name, setting in COORDINATOR_SETTINGS.items():
         setting.parse(broker_defaults.get(name, setting.default))
     check_group_config({name: str(_group_value(name, {}, broker_defaults)) for name in GROUP_SETTINGS}, broker_defaults)
 
 
 def _bounds(name: str, broker_defaults: Mapping[str, str]) -> tuple[int, int]:
-    """What this broker allows a group to have."""
+    """Return the minimum and maximum that this broker allows for a group setting."""
     kind, rest = name.split(".", 1)
     least, most = (coordinator_value(f"group.{kind}.{bound}.{rest}", broker_defaults) for bound in ("min", "max"))
     return int(least), int(most)
 
 
 def _within_bounds(name: str, value: Value, broker_defaults: Mapping[str, str]) -> Value:
-    """A value that was allowed once: a node with other bounds, started since, takes the nearest that it allows."""
+    """Clamp the value of a group setting to this broker's bounds, which may have changed since the value was accepted."""
     if not GROUP_SETTINGS[name].broker_name:
         return value
     least, most = _bounds(name, broker_defaults)
@@ -234,7 +236,10 @@ def _within_bounds(name: str, value: Value, broker_defaults: Mapping[str, str]) 
 
 
 def check_group_config(given: Mapping[str, str], broker_defaults: Mapping[str, str]) -> None:
-    """What holds between a group's settings, and between them and the broker's. Raises INVALID_CONFIG."""
+    """Check that a group's settings are within the broker's bounds, and that session timeouts exceed heartbeat intervals.
+
+    Raises INVALID_CONFIG.
+    """
     for name, text in sorted(given.items()):
         if GROUP_SETTINGS[name].broker_name:
             least, most = _bounds(name, broker_defaults)
@@ -251,7 +256,7 @@ def check_group_config(given: Mapping[str, str], broker_defaults: Mapping[str, s
 def describe_group_config(
     image: Image, group_id: str, broker_defaults: Mapping[str, str], *, names: Iterable[str] | None = None
 ) -> list[ConfigDescription]:
-    """The entries of DescribeConfigs for a group: each has them, whether it exists or not, as in Kafka."""
+    """Return the DescribeConfigs entries of a group. As in Kafka, the group does not have to exist."""
     given: Mapping[str, str] = image.group_configs.get(group_id, {})
     return [
         describe_setting(one, own_layers(one, given, SettingSource.GROUP, broker_defaults.get(one.broker_name, one.default)))

@@ -1,4 +1,4 @@
-"""What the controller requires of a topic that grows in order. See `metadata/growth.py`."""
+"""The controller's checks for a topic that gets more partitions while keeping the order of keys. See `metadata/growth.py`."""
 
 from itertools import pairwise
 
@@ -9,11 +9,11 @@ from ..growth import GROWTH, Step, steps_of, steps_text
 from ..image import Image
 
 PARTITIONS_MAX = 10_000  # coordinators visit each for each group that waits
-END_CHARACTERS = 15  # that are kept free for each parent of an open step: a step that cannot be closed would stop its children
+END_CHARACTERS = 15  # reserved for each parent's end offset: a step that cannot be closed would block its children
 
 
 def check_growth(before: Image | None, image: Image, topic: str) -> None:
-    """After a topic was created (`before` is None), or its settings were changed. Raises INVALID_CONFIG."""
+    """Validate a topic's growth steps after it was created (`before` is None) or its settings changed. Raises INVALID_CONFIG."""
     steps = steps_of(image, topic)
     if not steps:
         return
@@ -26,7 +26,10 @@ def check_growth(before: Image | None, image: Image, topic: str) -> None:
 
 
 def check_count(image: Image, topic: str, count: int) -> None:
-    """Any other number than that of an open step would give a child several parents. Raises INVALID_PARTITIONS."""
+    """Refuse a new partition count that differs from the target of the topic's unfinished growth step.
+
+    Any other count would give a child partition several parents. Raises INVALID_PARTITIONS.
+    """
     steps = steps_of(image, topic)
     if steps and steps[-1].ends is None and count != steps[-1].after:
         reason = f"topic {topic!r} is growing to {steps[-1].after} partitions in order; finish that with `quorumlog topics grow`"
@@ -34,6 +37,7 @@ def check_count(image: Image, topic: str, count: int) -> None:
 
 
 def _malformed(steps: tuple[Step, ...]) -> str | None:
+    """Return why the growth steps are inconsistent in themselves, or None if they are consistent."""
     for step in steps:
         if step.after <= step.before or step.after % step.before:
             return f"needs a multiple of {step.before} partitions, such as {2 * step.before}; {step.after} is none"
@@ -46,6 +50,7 @@ def _malformed(steps: tuple[Step, ...]) -> str | None:
 
 
 def _unsuitable(steps: tuple[Step, ...], held: tuple[Step, ...], count: int) -> str | None:
+    """Return why the last growth step exceeds a limit or does not fit the topic's partition count, or None if it fits."""
     last = steps[-1]
     if last.after > PARTITIONS_MAX:
         return f"allows {PARTITIONS_MAX} partitions, not {last.after}"

@@ -19,18 +19,18 @@ NODE_LISTS = (DRAINED_NODES, DECOMMISSIONED_NODES)
 
 
 def drained_nodes(image: Image) -> frozenset[NodeId]:
-    """Nodes that should lead nothing, the decommissioned ones included."""
+    """Return the nodes that should lead no partition: the drained and the decommissioned ones."""
     drained, decommissioned = _listed(image, DRAINED_NODES), _listed(image, DECOMMISSIONED_NODES)
     return drained | decommissioned if decommissioned else drained
 
 
 def decommissioned_nodes(image: Image) -> frozenset[NodeId]:
-    """Nodes that should have no replicas."""
+    """Return the nodes whose replicas should all move to other nodes."""
     return _listed(image, DECOMMISSIONED_NODES)
 
 
 def without_node(image: Image, node_id: NodeId) -> Iterator[ConfigRecord]:
-    """Remove the node from the lists: a new node with its id is in service."""
+    """Yield the records that remove a node from the drained and decommissioned lists, so that its id can be used again."""
     for key in NODE_LISTS:
         if node_id in (listed := _listed(image, key)):
             rest = ",".join(str(other) for other in sorted(listed - {node_id}))
@@ -38,6 +38,7 @@ def without_node(image: Image, node_id: NodeId) -> Iterator[ConfigRecord]:
 
 
 def _listed(image: Image, key: str) -> frozenset[NodeId]:
+    """Return the node ids in the cluster-wide list setting `key`."""
     of_all = image.broker_configs.get(CLUSTER_DEFAULT)
     text = of_all.get(key) if of_all is not None else None
     return _node_ids(text) if text else frozenset()

@@ -40,7 +40,7 @@ NAME = re.compile(r"[a-zA-Z0-9._-]{1,100}")
 
 @dataclass(frozen=True, slots=True)
 class SourceConfig:
-    """How the nodes reach the source. Fields are named as in the table."""
+    """The settings with which a mirror connects to its source cluster. Fields are named as in MIRROR_SETTINGS."""
 
     bootstrap_servers: str
     security_protocol: str
@@ -55,6 +55,8 @@ class SourceConfig:
 
 @dataclass(frozen=True, slots=True)
 class MirrorConfig(SourceConfig):
+    """All settings of a mirror: its connection, what it copies, and its state."""
+
     state: str
     topics: str
     topics_pattern: str
@@ -69,10 +71,11 @@ class MirrorConfig(SourceConfig):
 
     @property
     def named_topics(self) -> tuple[str, ...]:
+        """The topics that the mirror copies by name and not by pattern, including `_schemas` if schemas are copied."""
         return (*split_list(self.topics), *([SCHEMAS_TOPIC] if self.schemas else []))
 
     def chosen(self, topics: Iterable[str]) -> list[str]:
-        """Those of the source's topics that are to be copied."""
+        """Return those of the source's `topics` that the mirror copies, by name or by pattern, sorted."""
         named, pattern = set(self.named_topics), compiled(self.topics_pattern, "topics.pattern")
         return sorted(name for name in topics if name in named or (not name.startswith("_") and pattern.fullmatch(name)))
 
@@ -153,13 +156,14 @@ MIRROR_SETTINGS = table_of(
 
 
 def mirror_config(given: Mapping[str, str]) -> MirrorConfig:
+    """Parse the stored settings of a mirror, and fill in the defaults."""
     settings = {one.name: MIRROR_SETTINGS[one.name.replace("_", ".")] for one in fields(MirrorConfig)}
     values: dict[str, Any] = {name: one.value_of(given.get(one.name, one.default)) for name, one in settings.items()}
     return MirrorConfig(**values)
 
 
 def state_of(image: Image, mirror: str, topic: str | None = None) -> str | None:
-    """Of a mirror, or of one of its topics. None if there is no such mirror."""
+    """Return the state (RUNNING, PAUSED or ENDED) of a mirror or of one of its topics; None if there is no such mirror."""
     if (given := image.mirror_configs.get(mirror)) is None:
         return None
     return ENDED if topic in _names(given.get(TOPICS_ENDED, "")) else given.get(STATE, RUNNING)
@@ -171,11 +175,12 @@ def _names(listed: str) -> frozenset[str]:
 
 
 def topics_of(image: Image, mirror: str) -> list[str]:
+    """Return the sorted names of the topics in this cluster that the mirror copies."""
     return sorted(topic for topic, mirrored in image.mirrored.items() if mirrored.mirror == mirror)
 
 
 def copied_acls(acls: Iterable[Acl], topics: Collection[str], groups_pattern: str | None) -> set[Acl]:
-    """Those of the source's ACLs that apply to the mirrored topics, or may apply to the selected groups."""
+    """Return those of the source's ACLs that apply to the mirrored topics, or may apply to the selected groups."""
     groups = compiled(groups_pattern, "groups.pattern") if groups_pattern else None
 
     def applies(acl: Acl) -> bool:
@@ -190,13 +195,19 @@ def copied_acls(acls: Iterable[Acl], topics: Collection[str], groups_pattern: st
 
 
 def with_ended_mirrors(image: Image) -> Image:
-    """For a backup, which must have no secret. A restored log may have gaps and aborts, so no mirror could continue it."""
+    """Return the image for a backup, with each mirror ended and reduced to its source's addresses.
+
+    A backup must contain no secret. A restored log may have gaps and aborts, so no mirror could continue it.
+    """
     ended = {name: Map({SERVERS: given[SERVERS], STATE: ENDED}) for name, given in image.mirror_configs.items()}
     return replace(image, mirror_configs=Map(ended), copied=Map())
 
 
 def check_mirror_config(before: Image, image: Image, name: str, keys: Iterable[str]) -> None:
-    """`keys` are those that the request names. Raises INVALID_CONFIG."""
+    """Validate the creation, change or deletion of a mirror. `keys` are the settings that the request sets.
+
+    Raises INVALID_CONFIG.
+    """
     if name not in image.mirror_configs:
         if topics := topics_of(image, name):
             raise _invalid(name, f"it still has topics, such as {topics[0]}: promote it, fail over, or delete them")
@@ -222,6 +233,7 @@ def check_mirror_config(before: Image, image: Image, name: str, keys: Iterable[s
 
 
 def _check_source(name: str, config: MirrorConfig) -> None:
+    """Check that the mirror's addresses are valid and its credentials complete. Raises INVALID_CONFIG."""
     if not config.bootstrap_servers:
         raise _invalid(name, f"it needs {SERVERS}")
     if not all(0 < int(address.rpartition(":")[2]) < 65_536 for address in split_list(config.bootstrap_servers)):
@@ -233,6 +245,7 @@ def _check_source(name: str, config: MirrorConfig) -> None:
 
 
 def _check_change(name: str, old: MirrorConfig, new: MirrorConfig, keys: set[str]) -> None:
+    """Refuse to restart an ended mirror, or to change its connection without giving the password again."""
     if old.state == ENDED != new.state:
         raise _invalid(name, "it has ended, which is final: delete it, and create another")
     # Otherwise an operator could have the password sent to another server, and read it there.
@@ -246,7 +259,7 @@ def _invalid(name: str, reason: str) -> ClusterError:
 
 
 def describe_mirror_config(image: Image, name: str, *, names: Iterable[str] | None = None) -> list[ConfigDescription]:
-    """The entries of DescribeConfigs: none for a mirror that does not exist."""
+    """Return the DescribeConfigs entries of a mirror, with its secrets hidden; none if it does not exist."""
     given = image.mirror_configs.get(name)
     if given is None:
         return []

@@ -22,12 +22,15 @@ DEFAULTS = TopicConfig()
 
 
 def holds_state(topic: str) -> bool:
-    """Whether nodes rebuild a state from the last record of each key, and find a key by the number of partitions."""
+    """Return whether the topic stores state of the cluster: an internal topic or `_schemas`.
+
+    Nodes rebuild that state from the last record of each key, and locate a key by the number of partitions.
+    """
     return is_internal(topic) or topic == SCHEMAS_TOPIC
 
 
 def check_unprotected(image: Image, topic: str, broker_defaults: Mapping[str, str], danger: str) -> None:
-    """Raises POLICY_VIOLATION with the `danger` of a change if the topic is protected."""
+    """Refuse a dangerous change of a protected topic. Raises POLICY_VIOLATION with `danger` in the message."""
     if _is_own(topic, broker_defaults) and not topic_value(TOPIC_SETTINGS[ALLOW_UNSAFE], image, topic, broker_defaults):
         contents = CONTENTS.get(topic, "the state of the cluster" if holds_state(topic) else "the audit log")
         raise ClusterError(
@@ -37,7 +40,10 @@ def check_unprotected(image: Image, topic: str, broker_defaults: Mapping[str, st
 
 
 def check_settings_are_safe(before: Image | None, image: Image, topic: str, broker_defaults: Mapping[str, str]) -> None:
-    """Without `before` the topic is new. Raises POLICY_VIOLATION."""
+    """Refuse new settings that would make a protected topic lose or reject records.
+
+    `before` is None for a new topic. Raises POLICY_VIOLATION.
+    """
     if not _is_own(topic, broker_defaults):
         return
     new = effective_topic_config(image, topic, broker_defaults)
@@ -55,20 +61,23 @@ def check_settings_are_safe(before: Image | None, image: Image, topic: str, brok
 
 
 def _is_own(topic: str, broker_defaults: Mapping[str, str]) -> bool:
+    """Return whether the nodes write this topic themselves: it stores their state or the audit log."""
     return holds_state(topic) or topic == broker_defaults.get(AUDIT_TOPIC)
 
 
 def _expires(config: TopicConfig) -> bool:
+    """Return whether retention by time or size deletes records under these settings."""
     return config.is_deleting and (config.retention_ms >= 0 or config.retention_bytes >= 0)
 
 
 def _keeps_less(old: TopicConfig, new: TopicConfig) -> bool:
+    """Return whether the new settings have a stricter retention limit, by time or size, than the old ones."""
     limits = ((old.retention_ms, new.retention_ms), (old.retention_bytes, new.retention_bytes))
     return any(after >= 0 and not 0 <= before <= after for before, after in limits)
 
 
 def _refusals(old: TopicConfig, new: TopicConfig) -> Iterator[str]:
-    """The changes after which records of the nodes would be refused or lost."""
+    """Yield a reason for each change after which the nodes' own records could be refused or lost."""
     for name in ("max_message_bytes", "message_timestamp_before_max_ms", "message_timestamp_after_max_ms"):
         if getattr(new, name) < min(getattr(old, name), getattr(DEFAULTS, name)):
             yield f"a lower {name.replace('_', '.')} may refuse the records of the nodes"

@@ -18,7 +18,7 @@ DURATION = (
 
 @dataclass(frozen=True, slots=True)
 class ShareConfig:
-    """The settings that count for one share group. Fields are named as in the tables."""
+    """The effective settings of one share group. Fields are named as in SHARE_GROUP_SETTINGS."""
 
     share_session_timeout_ms: int = 45_000
     share_heartbeat_interval_ms: int = 5_000
@@ -41,15 +41,19 @@ class ShareConfig:
     share_member_max_record_locks: int = -1
     share_assignor: str = "simple"
     share_backoff_crashes_enable: bool = False
-    is_pushed: bool = False  # no setting: the group belongs to a subscription, and the cluster can store its locks
+    is_pushed: bool = False  # not a setting: the group belongs to a subscription, and the cluster can store its locks
 
     @property
     def limits_members(self) -> bool:
+        """Whether the number of records that one member can lock is limited."""
         return self.share_member_max_record_locks > 0
 
     @property
     def keeps_locks(self) -> bool:
-        """Whether locks are stored, so that they outlast their leader. Short locks of a stream are not worth it."""
+        """Whether record locks are stored, so that they survive a change of the leader.
+
+        The short locks of an ordinary stream are not worth storing.
+        """
         return self.limits_members or self.is_pushed or self.share_record_lock_duration_ms > self.share_session_timeout_ms
 
     @property
@@ -100,6 +104,7 @@ _BOUNDED = (
 
 
 def _with_bounds(setting: Setting, least: int, most: int) -> list[Setting]:
+    """Return the three broker settings for a share group setting: its default, its minimum and its maximum."""
     rest, own = setting.name.removeprefix("share."), f"{setting.name} that a share group can have."
     return [
         replace(setting, name=f"group.share.{rest}"),

@@ -79,7 +79,7 @@ SUBSCRIPTION_SETTINGS = table_of(
 
 
 def check_subscription_config(before: Image, image: Image, name: str, keys: Collection[str]) -> None:
-    """`keys` are those that the request sets. Raises INVALID_CONFIG."""
+    """Validate a new or changed push subscription. `keys` are the settings that the request sets. Raises INVALID_CONFIG."""
     if (given := image.subscription_configs.get(name)) is None:
         return
     SUBSCRIPTIONS.check_level(image)
@@ -101,6 +101,7 @@ def check_subscription_config(before: Image, image: Image, name: str, keys: Coll
 
 
 def _check_count(image: Image, name: str) -> None:
+    """Refuse a new subscription if the cluster or its tenant would have too many."""
     if len(image.subscription_configs) > SUBSCRIPTIONS_MAX:
         raise _invalid(name, f"a cluster can have {SUBSCRIPTIONS_MAX} subscriptions")
     tenant = tenants_of(image).owner(name)
@@ -151,6 +152,10 @@ def _check_filter(name: str, query: str) -> None:
 
 
 def _check_change(name: str, old: Mapping[str, str], new: Mapping[str, str], keys: Collection[str]) -> None:
+    """Refuse a change of a subscription that could bypass a permission check, leak a secret or lose a concurrent rotation.
+
+    The id and the topic cannot change either.
+    """
     if old and (old[ID], old[TOPIC]) != (new[ID], new[TOPIC]):
         raise _invalid(name, f"it exists already; its {ID} and its {TOPIC} cannot change")
     # The node that takes a request checks the permission READ for the topic that it names, whatever that node's image has.
@@ -165,6 +170,7 @@ def _check_change(name: str, old: Mapping[str, str], new: Mapping[str, str], key
 
 
 def _origin(url: str) -> tuple[str, str]:
+    """Return the scheme and the host with its port of a URL, in lower case."""
     return urlsplit(url.lower())[:2]
 
 
@@ -173,7 +179,10 @@ def _invalid(name: str, reason: str) -> ClusterError:
 
 
 def with_paused_subscriptions(image: Image) -> Image:
-    """For a backup, which must have no secret. A restored cluster must not call the receivers of its origin unasked."""
+    """Return the image for a backup, with each push subscription paused and its secrets removed.
+
+    A backup must contain no secret, and a restored cluster must not call the receivers until an operator resumes them.
+    """
     paused = {
         name: Map({key: value for key, value in given.set(STATE, PAUSED).items() if key not in HIDDEN})
         for name, given in image.subscription_configs.items()
@@ -184,7 +193,7 @@ def with_paused_subscriptions(image: Image) -> Image:
 def describe_subscription_config(
     given: Mapping[str, str], *, names: Iterable[str] | None, shows_secrets: bool
 ) -> list[ConfigDescription]:
-    """The entries of DescribeConfigs."""
+    """Return the DescribeConfigs entries of a push subscription. Secrets are hidden unless `shows_secrets`."""
     return [
         describe_own(one, given, SettingSource.GROUP, is_hidden=one.name in HIDDEN and not shows_secrets)
         for one in selected(SUBSCRIPTION_SETTINGS, names)

@@ -61,7 +61,10 @@ TENANT_SETTINGS = table_of(
 
 
 def tenant_settings(names: Iterable[str]) -> dict[str, Setting]:
-    """The table, with the users among these names. Each user is a setting, so that concurrent changes do not undo each other."""
+    """Return the table of tenant settings, extended by a setting for each `user.NAME` among `names`.
+
+    Each user is a separate setting, so that concurrent changes do not undo each other.
+    """
     users = (name for name in names if name.startswith(USER))
     documentation = "The user belongs to the tenant."
     return TENANT_SETTINGS | {name: Setting(name, SettingType.STRING, "", documentation, choices=("true",)) for name in users}
@@ -69,6 +72,8 @@ def tenant_settings(names: Iterable[str]) -> dict[str, Setting]:
 
 @dataclass(frozen=True, slots=True)
 class Tenant:
+    """The parsed settings of one tenant: the prefix of its names, its users, its limits and its defaults for topics."""
+
     name: str
     prefix: str
     users: tuple[str, ...]
@@ -87,15 +92,16 @@ class Tenants:
         self._lengths = sorted({len(key) for key in self._by_key})
 
     def owner(self, name: str) -> Tenant | None:
-        """The tenant of this topic, group or subject."""
+        """Return the tenant whose prefix begins this name of a topic, group or subject, or None."""
         tenant = self.resembled(name)
         return tenant if tenant is not None and name.startswith(tenant.prefix) else None
 
     def owner_of_transactions(self, transactional_id: str) -> Tenant | None:
+        """Return the tenant of a transactional id, or None. Kafka Connect's prefix may precede the tenant's."""
         return self.owner(transactional_id.removeprefix(OF_CONNECT)) or self.owner(transactional_id)
 
     def resembled(self, name: str) -> Tenant | None:
-        """The tenant with whose prefix the name begins, if '.' and '_' count as equal."""
+        """Return the tenant whose prefix begins the name if '.' and '_' count as equal, or None."""
         for length in self._lengths:
             if (tenant := self._by_key.get(collision_key(name[:length]))) is not None:
                 return tenant
@@ -103,7 +109,7 @@ class Tenants:
 
 
 def collision_key(name: str) -> str:
-    """Names that differ only in '.' and '_' would get the same metric names."""
+    """Return the name with each '.' replaced by '_'. Names with the same key would get the same metric names."""
     return name.replace(".", "_")
 
 
@@ -118,6 +124,8 @@ def _tenants(configs: Map[str, Map[str, str]]) -> Tenants:
 
 @lru_cache(maxsize=2 * TENANTS_MAX)
 def parse_tenant(name: str, given: Map[str, str]) -> Tenant:
+    """Build a `Tenant` from its stored settings. The result is cached."""
+
     def after(beginning: str) -> dict[str, str]:
         return {key.removeprefix(beginning): given[key] for key in sorted(given) if key.startswith(beginning)}
 
@@ -128,7 +136,7 @@ def parse_tenant(name: str, given: Map[str, str]) -> Tenant:
 
 
 def describe_tenant_config(image: Image, name: str, *, names: Iterable[str] | None = None) -> list[ConfigDescription]:
-    """The entries of DescribeConfigs: only the settings that it has, because none has a default."""
+    """Return the DescribeConfigs entries of a tenant: only the settings that are set, because none has a default."""
     given: Mapping[str, str] = image.access.tenants.get(name, {})
     settings = selected(tenant_settings(sorted(given)), names)
     return [describe_own(one, given, SettingSource.ALL_BROKERS) for one in settings if one.name in given]

@@ -1,4 +1,4 @@
-"""The settings of one topic, as the code that obeys them reads them, and the table of their names, defaults and bounds.
+"""The settings of topics: the table of their names, defaults and bounds, and `TopicConfig` with the effective values.
 
 The settings of a feature are in its declaration (`metadata/features/`), and join the table here.
 """
@@ -32,7 +32,7 @@ from .setting import (
 
 @dataclass(frozen=True, slots=True)
 class TopicConfig:
-    """Kafka's topic settings that we implement, in Kafka's meaning; -1 is "no limit". Fields are named as in the table."""
+    """The effective settings of one topic. Fields are named as in TOPIC_SETTINGS and have Kafka's meaning; -1 is "no limit"."""
 
     cleanup_policy: str = "delete"
     retention_ms: int = 7 * 24 * 3600 * 1000
@@ -79,7 +79,7 @@ class TopicConfig:
     confluent_value_schema_validation: bool = False
     confluent_value_subject_name_strategy: str = TOPIC_NAME
     declared: Mapping[str, Value] = field(default_factory=lambda: DECLARED_DEFAULTS, hash=False)
-    """By name, the values of those settings of features that have no field."""
+    """The values of the features' settings that have no field above, by name."""
     is_plain: bool = field(init=False)
     """Whether a valid batch is stored as it arrives. This is read for each batch."""
 
@@ -91,12 +91,15 @@ class TopicConfig:
 
     @property
     def is_compacted(self) -> bool:
-        """A tiered topic is not, even if the brokers' default policy has changed since it was checked."""
+        """Whether the topic is compacted.
+
+        A tiered topic never is, even if the brokers' default policy has changed since the topic was checked.
+        """
         return "compact" in self.cleanup_policy and not self.remote_storage_enable
 
     @property
     def is_deleting(self) -> bool:
-        """Whether age and size make segments go."""
+        """Whether retention deletes old segments by age and size."""
         return "delete" in self.cleanup_policy
 
     def __post_init__(self) -> None:
@@ -111,6 +114,7 @@ ALLOW_UNSAFE = "quorumlog.allow.unsafe.changes"
 
 
 def _throttled(who: str) -> Setting:
+    """Define the list of throttled replicas of one side: "leader" or "follower"."""
     return Setting(
         f"{who}.replication.throttled.replicas",
         SettingType.LIST,
@@ -299,7 +303,7 @@ DECLARED_DEFAULTS: Mapping[str, Value] = {setting.name: setting.value_of(setting
 def effective_topic_config(
     image: Image, topic: str, broker_defaults: Mapping[str, str], node_id: NodeId | None = None
 ) -> TopicConfig:
-    """The settings that count for a topic on this broker (`node_id`), or wherever no broker has a value of its own.
+    """Return the effective settings of a topic on the broker `node_id`, or on any broker without its own values (None).
 
     This takes dozens of lookups and conversions: keep the result until the next ConfigRecord, do not call this for each request.
     """
@@ -311,11 +315,15 @@ def effective_topic_config(
 def topic_value(
     setting: Setting, image: Image, topic: str, broker_defaults: Mapping[str, str], node_id: NodeId | None = None
 ) -> Value:
+    """Return the effective value of one setting for a topic, converted to its type."""
     return setting.value_of(next(layers(setting, image, broker_defaults, topic=topic, node_id=node_id)).value)
 
 
 def check_topic_config(image: Image, topic: str, broker_defaults: Mapping[str, str]) -> None:
-    """Checks the numbers that depend on each other. `features/conflicts.py` checks the features. Raises INVALID_CONFIG."""
+    """Check that a topic's minimum compaction lag does not exceed its maximum. Raises INVALID_CONFIG.
+
+    `features/conflicts.py` checks the combinations of features.
+    """
     least, most = (
         int(topic_value(TOPIC_SETTINGS[name], image, topic, broker_defaults)) for name in (MIN_COMPACTION_LAG, MAX_COMPACTION_LAG)
     )
@@ -324,7 +332,7 @@ def check_topic_config(image: Image, topic: str, broker_defaults: Mapping[str, s
 
 
 def effective_min_isr(image: Image, topic: str, replica_count: int, broker_defaults: Mapping[str, str]) -> int:
-    """Members that an ISR needs for a commit: never more than there are replicas, as Kafka's controller counts (KIP-966).
+    """Return the ISR size that a commit needs: min.insync.replicas, capped at the replica count, as in Kafka (KIP-966).
 
     The leader must count by the same rule (or a stricter one), or replicas in the ELR could lack committed records.
     """
@@ -344,7 +352,7 @@ def describe_topic_config(
     names: Iterable[str] | None = None,
     node_id: int | None = None,
 ) -> list[ConfigDescription]:
-    """The entries of DescribeConfigs for a topic, all or the named ones. As in Kafka, the defaults are those of one broker."""
+    """Return the DescribeConfigs entries of a topic, all or the named ones. As in Kafka, the defaults are those of one broker."""
     return [
         describe_setting(setting, layers(setting, image, broker_defaults, topic=topic, node_id=node_id))
         for setting in selected(TOPIC_SETTINGS, names)

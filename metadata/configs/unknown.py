@@ -1,6 +1,7 @@
-"""Settings of brokers that are none of ours: Kafka's, which cannot be altered while a broker runs, and those that nobody knows.
+"""Broker settings that are not in our table: Kafka's static settings, and names that Kafka does not know either.
 
-Kafka refuses the first and keeps the second, for plug-ins may read them; it shows neither value nor meaning of these.
+Kafka refuses to alter a static setting. It stores an unknown one, because a plug-in may read it, but shows neither its value nor
+a description.
 """
 
 import re
@@ -11,7 +12,7 @@ from quorumlog.wire.errors import ClusterError, ErrorCode
 from .setting import ConfigDescription, Setting, SettingType, Synonym
 
 KEPT_MAX = 500  # of one broker, or of all
-LISTENER_PREFIX = re.compile(r"listener\.name\.[^.]+\.")  # before a name that counts for one listener alone
+LISTENER_PREFIX = re.compile(r"listener\.name\.[^.]+\.")  # restricts the setting after it to one listener
 
 # Of Apache Kafka 4.3.1, without those in the table of brokers.
 NOT_ALTERABLE = frozenset(
@@ -75,9 +76,10 @@ transaction.two.phase.commit.enable
 
 
 def unknown_setting(name: str, held: Mapping[str, str], known: Mapping[str, Setting]) -> Setting:
-    """What stands for a name that is not in the table `known`, so that it can be kept.
+    """Return a stand-in definition for a broker setting that is not in the table `known`, so that its value can be stored.
 
-    Raises INVALID_CONFIG if Kafka knows it, and POLICY_VIOLATION if a broker has many such names already.
+    `held` has the broker's current values. Raises INVALID_CONFIG for a static setting, and POLICY_VIOLATION if the broker already
+    has too many unknown ones.
     """
     if name in NOT_ALTERABLE:
         raise ClusterError(ErrorCode.invalid_config, f"{name} cannot be altered while a broker runs, and has no meaning here")
@@ -92,7 +94,11 @@ def unknown_setting(name: str, held: Mapping[str, str], known: Mapping[str, Sett
 
 
 def describe_unknown(layers: list[Synonym], known: Mapping[str, Setting]) -> ConfigDescription:
-    """`layers` are the values that the name has, the one that counts first. They may be secrets."""
+    """Return the DescribeConfigs entry of a stored broker setting that is not in the table `known`.
+
+    `layers` are its values, the effective one first. They may be secrets, so the entry is sensitive unless the name is an
+    alterable setting with a listener's prefix.
+    """
     first = layers[0]
     base = known.get(LISTENER_PREFIX.sub("", first.name, count=1))
     if base is not None and base.read_only:  # the value has no effect, and must not look as if it had
@@ -111,5 +117,5 @@ def describe_unknown(layers: list[Synonym], known: Mapping[str, Setting]) -> Con
 
 
 def unknown_names(known: Mapping[str, Setting], *held: Mapping[str, str]) -> Iterator[str]:
-    """What is kept under names that are not in the table, in order."""
+    """Yield the sorted names that have a value in one of `held`, but are not in the table `known`."""
     yield from sorted({name for values in held for name in values if name not in known})

@@ -1,6 +1,6 @@
 """Refuses combinations of features, and levels that lack a feature. The table is built from the declarations.
 
-A topic is judged by its effective settings and by the state in its partitions, whichever of them a request changes. Only a new
+The check uses a topic's effective settings and the state in its partitions, whichever of them a request changes. Only a new
 conflict is refused, so that a topic that has one already can be repaired.
 """
 
@@ -19,7 +19,7 @@ Known = Mapping[str, Collection[str] | ClusterError]
 
 
 class StateNeeded(Exception):
-    """A decision depends on the state in the partitions of these topics, which must be requested from their leaders first."""
+    """Signals that a decision needs the state in the partitions of these topics, which must be requested from their leaders."""
 
     def __init__(self, topics: Iterable[str]) -> None:
         self.topics = sorted(topics)
@@ -33,7 +33,10 @@ class HeldState:
         self._missing: set[str] = set()
 
     def topics_with(self, feature: Declaration, topics: Sequence[str]) -> list[str]:
-        """Those of the topics that hold data of the feature. Raises the error of one. `check_complete` reports unknown ones."""
+        """Return those of the topics whose partitions hold data of the feature.
+
+        If the request for a topic's state failed, its error is raised. Topics with unknown state are noted for `check_complete`.
+        """
         found = []
         for topic in topics:
             if (features := self._known.get(topic)) is None:
@@ -45,11 +48,14 @@ class HeldState:
         return found
 
     def check_complete(self) -> None:
+        """Raise StateNeeded if `topics_with` was asked about a topic whose state is not known yet."""
         if self._missing:
             raise StateNeeded(self._missing)
 
 
 class Conflict(NamedTuple):
+    """Two features that a topic cannot have together, and the reason. From `ending_level` on, they can be combined."""
+
     feature: Declaration
     other: Declaration
     reason: str
@@ -59,6 +65,7 @@ class Conflict(NamedTuple):
         return f"{_described(self.feature)} and {_described(self.other)}: {self.reason}"
 
     def holds_at(self, level: int) -> bool:
+        """Return whether the two features still conflict at this level of the cluster."""
         return self.ending_level is None or level < self.ending_level
 
 
@@ -69,6 +76,7 @@ def _conflict(feature: Declaration, other: Declaration, why: str | Until) -> Con
 
 
 CONFLICTS = tuple(_conflict(feature, other, why) for feature in FEATURES for other, why in feature.conflicts.items())
+# The broker settings whose value, as a default, can switch a feature on for topics.
 SWITCHES_OF_BROKERS = frozenset(
     setting.broker_name
     for feature in FEATURES
@@ -78,13 +86,16 @@ SWITCHES_OF_BROKERS = frozenset(
 
 
 def conflicts_of(topic: TopicView) -> list[Conflict]:
-    """The conflicts between the features that are switched on."""
+    """Return the conflicts between the features that are switched on for the topic."""
     features = _features_of(topic)
     return [one for one in CONFLICTS if one.feature in features and one.other in features and one.holds_at(topic.image.level)]
 
 
 def needed_settings(feature: Declaration) -> dict[str, str]:
-    """The settings that a topic states if the nodes create it for this feature, so that no default can add a conflict."""
+    """Return the topic settings that switch off every feature which conflicts with this one.
+
+    The nodes set them on a topic that they create for the feature, so that no default can add a conflict.
+    """
     others = (one.other if one.feature is feature else one.feature for one in CONFLICTS if feature in one[:2])
     return {key: value for other in others if other.switch for key, value in other.switch.off.items()}
 
@@ -92,7 +103,10 @@ def needed_settings(feature: Declaration) -> dict[str, str]:
 def check_features(
     before: Image, image: Image, topics: Iterable[str], broker_defaults: Mapping[str, str], state: HeldState
 ) -> None:
-    """Raises INVALID_CONFIG if one of these topics has got a feature above the level of the cluster, or a conflict."""
+    """Refuse a change that gives one of these topics a conflict, or a feature above the cluster's level.
+
+    Raises INVALID_CONFIG.
+    """
     node_ids = (None, *(int(name) for name in sorted(image.broker_configs) if name))  # each broker can have its own defaults
     for topic in sorted(name for name in topics if name in image.topics):
         for node_id in node_ids:
@@ -101,7 +115,7 @@ def check_features(
 
 
 def why_level_is_needed(image: Image, level: int, state: HeldState) -> str | None:
-    """Why the cluster cannot go down to this level; None if no feature keeps it from that."""
+    """Return why the cluster cannot be downgraded to this level, or None if no feature in use prevents it."""
     for feature in FEATURES:
         if level < feature.level <= image.level and feature.downgrade is not None:
             users = sorted(feature.downgrade.users(image))
@@ -116,6 +130,7 @@ def why_level_is_needed(image: Image, level: int, state: HeldState) -> str | Non
 
 
 def _topics_with(conflict: Conflict, image: Image, state: HeldState) -> list[str]:
+    """Return topics that have both features of the conflict: switched on, or else the first one as remaining data."""
     with_other = [name for name in sorted(image.topics) if conflict.other.is_on(TopicView(image, name, {}))]
     with_both = [name for name in with_other if conflict.feature.is_on(TopicView(image, name, {}))]
     return with_both if with_both or conflict.feature.state is None else state.topics_with(conflict.feature, with_other)
@@ -126,7 +141,10 @@ def _features_of(topic: TopicView) -> list[Declaration]:
 
 
 def _check_topic(topic: TopicView, old: list[Declaration] | None, state: HeldState) -> None:
-    """`old` is None for a new topic."""
+    """Refuse the features that a topic gains if they need a higher level, or conflict with another feature or its data.
+
+    `old` lists the topic's features before the change, and is None for a new topic.
+    """
     features = _features_of(topic)
     added = [feature for feature in features if feature not in (old or ())]
     for feature in added:

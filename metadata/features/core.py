@@ -1,4 +1,4 @@
-"""Declares what becomes of the state that belongs to no single feature when a cluster moves."""
+"""Declares how mirrors, backups and restores handle the kinds of state that belong to no single feature."""
 
 from .state_kind import CARRIED, INCLUDED, OWN, Handling, Outcome, StateKind, carried, left
 from .tenants import TENANT_STATE

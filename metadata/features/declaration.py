@@ -22,27 +22,28 @@ class TopicView(NamedTuple):
     node_id: NodeId | None = None
 
     def value(self, setting: Setting) -> Value:
+        """Return the effective value of a setting for this topic, converted to its type."""
         given = layers(setting, self.image, self.broker_defaults, topic=self.name, node_id=self.node_id)
         return setting.value_of(next(given).value)
 
 
 class Switch(NamedTuple):
-    """How a topic gets a feature."""
+    """The condition under which a feature is on for a topic, and the settings that turn it off."""
 
-    words: str  # for messages and the manual
+    words: str  # the condition in words, for messages and the manual
     is_on: Callable[[TopicView], bool]
     off: Mapping[str, str]  # the settings that keep the feature off, whatever the defaults of the tenant and the cluster are
 
 
 class Until(NamedTuple):
-    """A conflict that exists only below a level."""
+    """The reason for a conflict between features that exists only below this level of the cluster."""
 
     level: int
     reason: str
 
 
 class Downgrade(NamedTuple):
-    """What keeps a cluster from going below the level of a feature."""
+    """The resources that use a feature and so prevent a downgrade below its level, and the remedy for the operator."""
 
     users: Callable[[Image], Iterable[str]]  # names of topics, groups or other resources
     remedy: str  # the names follow it
@@ -50,6 +51,8 @@ class Downgrade(NamedTuple):
 
 @dataclass(frozen=True, slots=True, kw_only=True, eq=False)
 class Declaration:
+    """The description of one feature: its level, topic settings, conflicts with other features, and kinds of state."""
+
     name: str  # a noun phrase for messages and the manual. Nodes also name its state by it
     level: int
     settings: tuple[Setting, ...]  # of topics
@@ -63,12 +66,15 @@ class Declaration:
         return self.switch is not None and self.switch.is_on(topic)
 
     def check_level(self, image: Image, code: ErrorCode = ErrorCode.invalid_config) -> None:
-        """Raises `code` if the level of the cluster is too low."""
+        """Refuse the use of this feature if the cluster's level is too low. Raises ClusterError with `code`."""
         if image.level < self.level:
             lack = f"needs level {self.level} of {FEATURE}, and the cluster has level {image.level}"
             raise ClusterError(code, f"the use of {self.name} {lack}: run `quorumlog features upgrade`")
 
 
 def topics_with(setting: Setting) -> Callable[[Image], Iterable[str]]:
-    """Finds the topics on which a setting without a default of brokers is true, or not empty."""
+    """Return a function that lists the topics of an image on which the setting is true, nonzero or not empty.
+
+    The setting must have no broker default.
+    """
     return lambda image: (name for name in image.topic_configs if TopicView(image, name, {}).value(setting))

@@ -51,7 +51,7 @@ WORDS = {
 
 
 def render() -> str:
-    """The whole page, in Markdown."""
+    """Return the text of `docs/combinations.md`, in Markdown."""
     pairs = "".join(f"| {one.feature.name} | {one.other.name} | {one.reason} |\n" for one in CONFLICTS)
     return HEAD + pairs + MIDDLE + "".join(map(_row, FEATURES)) + STATE_KINDS_HEAD + "".join(map(_state_kind_row, STATE_KINDS))
 

@@ -26,12 +26,12 @@ LOST_REPLICAS = Declaration(
 
 
 def original_replicas(image: Image, topic: str) -> int:
-    """0 if no restore has reduced them."""
+    """Return the topic's replication factor before a restore reduced it, or 0 if no restore has."""
     return int(str(TopicView(image, topic, {}).value(ORIGINAL_REPLICAS)))
 
 
 def lost_replicas(image: Image) -> dict[str, int]:
-    """The topics that still have fewer replicas than before a restore, each with that number."""
+    """Return the original replication factor of each topic that still has fewer replicas than before a restore."""
     counts = {name: count for name in image.topic_configs if (count := original_replicas(image, name))}
     return {
         name: count

@@ -13,7 +13,7 @@ TOPIC_NAME, RECORD_NAME, TOPIC_RECORD_NAME = (
 
 
 def _of_schemas(part: str) -> tuple[Setting, Setting]:
-    """Confluent's settings about keys or values."""
+    """Define Confluent's two settings, validation and subject name strategy, for one part of a record: "key" or "value"."""
     return (
         flag_setting(
             f"confluent.{part}.schema.validation",

@@ -21,6 +21,7 @@ from .state_kind import CARRIED, INCLUDED, Handling, Outcome, StateKind, carried
 
 
 def _groups_with(settings: Set[str], image: Image) -> list[str]:
+    """Return the groups on which at least one of these settings is set."""
     return [name for name, given in image.group_configs.items() if not settings.isdisjoint(given)]
 
 

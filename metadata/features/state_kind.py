@@ -1,4 +1,4 @@
-"""The form in which a feature declares what becomes of its state when a cluster moves. There are no defaults."""
+"""The form in which a feature declares how mirrors, backups and restores handle its state. There are no defaults."""
 
 from dataclasses import dataclass
 from enum import Enum, auto
@@ -6,12 +6,16 @@ from typing import NamedTuple
 
 
 class CopyMethod(Enum):
+    """A way to copy a cluster: a mirror, a restore from a bucket, or a file backup."""
+
     MIRROR = "mirror"
     BUCKET = "bucket"
     FILES = "files"
 
 
 class Outcome(Enum):
+    """What happens to a kind of state when a cluster is copied."""
+
     INCLUDED = auto()  # it arrives with the kind of state that it needs, without a step of its own
     CARRIED = auto()  # the method has a step for it
     LEFT = auto()  # an operator would miss it, so the method looks for it and names it
@@ -19,7 +23,10 @@ class Outcome(Enum):
 
 
 class Handling(NamedTuple):
-    """What one method of copying does with a kind of state. The note is for the manual, and names a remedy if state is left."""
+    """The outcome that one method of copying has for a kind of state, with a note for the manual.
+
+    If the state is left behind, the note names a remedy.
+    """
 
     outcome: Outcome
     note: str = ""
@@ -29,24 +36,29 @@ INCLUDED, CARRIED, OWN = Handling(Outcome.INCLUDED), Handling(Outcome.CARRIED), 
 
 
 def carried(note: str) -> Handling:
+    """Declare that a method of copying has a step for a kind of state. The note is for the manual."""
     return Handling(Outcome.CARRIED, note)
 
 
 def left(remedy: str) -> Handling:
+    """Declare that a method of copying leaves a kind of state behind, and what the operator can do about it."""
     return Handling(Outcome.LEFT, remedy)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True, eq=False)
 class StateKind:
-    """One kind of state. A test checks that each setting of topics and each kind of stored record belongs to one."""
+    """A kind of cluster state, such as ACLs or group offsets, and how each method of copying handles it.
+
+    A test checks that each topic setting and each kind of stored record belongs to one.
+    """
 
     name: str  # a noun phrase in the plural, for messages and the manual
     stored_in: tuple[str, ...]  # names of record types, of kinds of resources with settings, and of settings of topics
-    needs: tuple["StateKind", ...]  # what must arrive before it
+    needs: tuple["StateKind", ...]  # the kinds that must be copied before this one
     mirror: Handling
     bucket: Handling
     files: Handling
-    translation: str | None  # of the offsets and topic ids in it; None if it has none
+    translation: str | None  # for the manual: how its offsets and topic ids are translated; None if it has none
 
     def handling(self, method: CopyMethod) -> Handling:
         return {CopyMethod.MIRROR: self.mirror, CopyMethod.BUCKET: self.bucket, CopyMethod.FILES: self.files}[method]

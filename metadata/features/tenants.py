@@ -50,7 +50,10 @@ TENANT_LIMITS = Declaration(
 
 
 def _exempt_topics(image: Image) -> Iterator[str]:
-    """An older controller would lower their retention to the limit, at the next change of any of their settings."""
+    """Yield the Kafka Streams topics whose retention exceeds their tenant's limit.
+
+    They prevent a downgrade: an older controller would lower their retention to the limit when any of their settings changes.
+    """
     limits = {one["prefix"]: int(one["retention.ms.max"]) for one in image.access.tenants.values() if "retention.ms.max" in one}
     for topic, own in image.topic_configs.items():
         for prefix, most in limits.items() if topic.endswith(OF_STREAMS) else ():
