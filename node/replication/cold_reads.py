@@ -1,4 +1,4 @@
-"""Reads from the disk beside the event loop, so that a reader of old records does not delay other requests."""
+"""Runs disk reads in worker threads, so that a reader of old records does not delay other requests on the event loop."""
 
 import asyncio
 from collections.abc import Callable, Iterable, Sequence
@@ -18,16 +18,22 @@ SEARCHES_MAX = 64
 
 
 class ColdReads:
-    """The node owns it, and closes the workers. Each reader waits for at most one read, and readers take turns."""
+    """A pool of worker threads for reads that miss the page cache.
+
+    Each reader waits for at most one read, and readers take turns. The node owns the pool, and closes the workers.
+    """
 
     def __init__(self, workers: Sequence[Worker]) -> None:
-        """Without workers, all work is done on the event loop."""
+        """Create the pool. Without workers, all work is done on the event loop."""
         self._idle = list(workers)
         self._turns = asyncio.Semaphore(len(workers)) if workers else None
-        self.searches = asyncio.Semaphore(SEARCHES_MAX)  # by time; each may keep a file open between its steps
+        self.searches = asyncio.Semaphore(SEARCHES_MAX)  # limits searches by timestamp: each may keep a file open
 
     async def prefetch(self, places: Iterable[CacheMiss], prefetched: Prefetched) -> bool:
-        """False if the disk, or the object store, has not delivered all of them in time."""
+        """Load the data of these cache misses into memory, and record each one in `prefetched`.
+
+        Return False if the disk or the object store has not delivered all of them within WAIT_MAX_S.
+        """
         with suppress(TimeoutError):
             async with asyncio.timeout(WAIT_MAX_S):
                 for place in places:
@@ -37,7 +43,10 @@ class ColdReads:
         return False
 
     async def run(self, work: Callable[[], T] | CacheMiss) -> T:
-        """The result of blocking work, or of a step of a search that waits for an object. The caller limits the time."""
+        """Run blocking work on a worker thread and return its result, or wait until the data of a cache miss is loaded.
+
+        The caller sets the timeout.
+        """
         if isinstance(work, CacheMiss):
             return cast(T, await (self.run(work.prefetch) if work.arrival is None else work.arrival()))
         if self._turns is None:
@@ -54,10 +63,13 @@ class ColdReads:
 
 
 class ColdQueue(Generic[T]):
-    """Readers that have no task of their own, such as the partitions of one follower. Its owner runs `serve`."""
+    """A queue that prefetches data for readers without a task of their own, such as the partitions of one follower.
+
+    Its owner runs `serve`.
+    """
 
     def __init__(self, cold_reads: ColdReads, resume: Callable[[T], None]) -> None:
-        """`resume` is called when a reader's place is in memory, or the wait has timed out."""
+        """Create an empty queue. `resume` is called when a reader's data is in memory, or the wait has timed out."""
         self._cold_reads = cold_reads
         self._resume = resume
         self._waiting: dict[T, tuple[CacheMiss, Prefetched]] = {}
@@ -71,6 +83,7 @@ class ColdQueue(Generic[T]):
         self._waiting.pop(reader, None)
 
     async def serve(self) -> None:
+        """Prefetch the data of each waiting reader in turn, and resume that reader. Runs until it is cancelled."""
         while await self._has_waiting.wait():
             while self._waiting:
                 reader, (place, prefetched) = next(iter(self._waiting.items()))

@@ -1,4 +1,4 @@
-"""Whether this node gets a CPU when it needs one. The controller compares the nodes by it (`metadata/probations.py`)."""
+"""Measures whether this node gets a CPU when it needs one. The controller compares nodes by it (`metadata/probations.py`)."""
 
 from collections.abc import Callable
 
@@ -6,7 +6,10 @@ SHORT_SHARE = 0.1  # of the time. It is low, because a node with little work wai
 
 
 class CpuWaits:
-    """Owned by the broker's session, whose heartbeats carry the result."""
+    """A meter for the share of time in which this node waits for a CPU.
+
+    The broker's session owns it, and sends the result in its heartbeats.
+    """
 
     def __init__(self, now: Callable[[], float], waited_s: Callable[[], float | None]) -> None:
         self._now = now
@@ -15,7 +18,10 @@ class CpuWaits:
         self._share = 0.0
 
     def were_short(self) -> bool:
-        """Since the last call, and shortly before it. False if the machine does not count the waits."""
+        """Return whether this node has waited little for a CPU since the last call, and shortly before it.
+
+        Return False if the machine does not count the waits.
+        """
         (then, before_s), self._last = self._last, (self._now(), self._waited_s())
         now, waited_s = self._last
         if before_s is None or waited_s is None or now <= then:

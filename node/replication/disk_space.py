@@ -18,43 +18,47 @@ MIB = 1 << 20
 
 
 class DiskSpace:
-    """Owned by the node. It reads the disk's free space at intervals, and when that may be used up."""
+    """The free space of the node's disk, and whether it is enough to accept records.
+
+    The space is measured at intervals, and when writes may have used it up. The node owns this object.
+    """
 
     def __init__(self, volume: Callable[[], Volume] = Volume, *, least_free: int = AUTOMATIC) -> None:
-        """If the volume's bytes are not known, there is always room."""
+        """Measure the disk for the first time. If the size of the volume is unknown, there is always room."""
         self._volume = volume
         self._configured = least_free
         self._room = 0  # bytes that may be written before the free space is read again
         self.total, self.free = -1, -1
-        self.is_low = False
+        self.is_low = False  # records of users are refused
         self.on_low: Callable[[], None] = lambda: None
         self.give_way: Callable[[], int] = lambda: 0  # shrinks a cache to fit `free`, and returns its size before that
         self.check()
 
     @property
     def least_free(self) -> int:
+        """The number of bytes that must stay free on the disk."""
         return min(BYTES_MAX, self.total // SHARE) if self._configured == AUTOMATIC else self._configured
 
     @property
     def usable(self) -> int:
-        """Bytes that records may still take; -1 if it is not known."""
+        """The number of bytes that records may still use; -1 if it is unknown."""
         if self.total < 0:
             return -1
         return 0 if self.is_low else max(0, self.free - self.least_free)
 
     def take(self, size: int) -> bool:
-        """Whether records of so many bytes may be written."""
+        """Count `size` bytes of records against the free space, and return whether they may be written."""
         self._room -= size
         if self._room < 0:
             self.check()
         return not self.is_low
 
     def can_rewrite(self, size: int) -> bool:
-        """Whether so much may be written for a while to free more than that."""
+        """Return whether the disk has room for a temporary copy of `size` bytes, such as a compaction writes."""
         return self.free < 0 or size <= self.free - self.least_free // 4
 
     def check(self) -> None:
-        """Read the free space."""
+        """Measure the free space and update `is_low`. Call `on_low` if the space has just become low."""
         self.total, self.free = self._volume()
         if self.total < 0:
             self._room = BYTES_MAX
@@ -69,7 +73,7 @@ class DiskSpace:
             logger.warning("the disk has %d MiB free: records are taken again", self.free // MIB)
 
     def warning(self) -> str | None:
-        """In words, if there is too little."""
+        """Return a message that describes the lack of disk space, or None if there is enough."""
         if not self.is_low:
             return None
         least = self.least_free

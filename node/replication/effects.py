@@ -3,7 +3,7 @@
     a partition changes -> Effects.perform(partition) -> Partition.take_progress
 
     role, leader epoch     replication streams and partition tasks; producers that wait at a former leader are refused
-    ISR            producers are refused if it is too small; consumers of a follower that left it return to the leader
+    ISR                    producers are refused if it is too small; consumers of a follower that left it return to the leader
     high watermark         waiting producers and consumers, followers, partition tasks
     log start              waiting consumers, followers
     unsynced records       the flusher
@@ -33,45 +33,51 @@ class Listener:
     """Receives the changes of partitions. A subclass overrides the methods that it needs, and subscribes itself."""
 
     def on_appended(self, partition: Partition, appended: Sequence[Appended]) -> None:
-        """The leader here has appended these batches."""
+        """Handle batches that this node has appended as the partition's leader."""
 
     def on_watermarks(self, partition: Partition) -> None:
-        """The high watermark or the log start of a partition that is led here has advanced."""
+        """Handle a rise of the high watermark or the log start offset of a partition that this node leads."""
 
     def on_role_changed(self, partition: Partition) -> None:
-        """The role or the leader epoch is new, or the partition leaves this node."""
+        """Handle a new role or leader epoch of the partition, or its removal from this node."""
 
     def on_follower_flushed(self, partition: Partition) -> None:
-        """A follower here has synced records or its log start, or has written records with `flush_policy=os`."""
+        """Handle a sync of records, or of the log start offset, by a follower on this node.
+
+        With `flush_policy=os`, it is called when the records are written.
+        """
 
     def on_acknowledged(self, partition: Partition, follower: NodeId, flushed_offset: Offset) -> None:
-        """A follower of a partition that is led here has synced its log up to this offset."""
+        """Handle a follower's acknowledgment that it has synced a partition led by this node up to `flushed_offset`."""
 
     def on_damaged(self, partition: Partition) -> None:
-        """The partition has damaged bytes. Called again with every change, until they are repaired."""
+        """Handle damaged bytes in the partition. Called again with every change, until they are repaired."""
 
     def follow_again(self, partition: Partition) -> None:
-        """The log of a follower here was truncated, or is damaged: its leader needs the new position."""
+        """Restart replication from the leader with a new position, because the local log was truncated or is damaged."""
 
     def on_configured(self, partition: Partition) -> None:
-        """The settings of this partition, or the mirror that copies it, may have changed."""
+        """Handle a possible change of the partition's settings, or of the mirror that copies it."""
 
     def on_settings_changed(self) -> None:
-        """Settings of a topic or of this broker have changed."""
+        """Handle a change of the settings of a topic or of this broker."""
 
     async def before_deletion(self, partition: Partition) -> None:
-        """The files are deleted when this returns."""
+        """Stop using the partition's files. They are deleted when this returns."""
 
 
 class Effects:
-    """Owned by the node's replicas."""
+    """The dispatcher of changes in partitions: it notifies waiting requests, the flusher and all listeners.
+
+    `Replicas` owns it.
+    """
 
     def __init__(
         self, store: KVStore, journal: Journal, clock: Clock, flush_worker: Worker, store_worker: Worker, tasks: Tasks
     ) -> None:
-        self.committed = OffsetWaits()
-        self.flushed = OffsetWaits()
-        self.reads = ReadWaits()
+        self.committed = OffsetWaits()  # requests that wait for the high watermark (acks=all)
+        self.flushed = OffsetWaits()  # requests that wait for the leader's own sync (acks=1)
+        self.reads = ReadWaits()  # fetches that wait for records
         self.low_watermarks = ReadWaits()  # deletions that wait for the ISRs
         self.flusher = Flusher(store, journal, clock, flush_worker, store_worker, tasks, on_flushed=self._on_flushed)
         self._snapshots = DerivedSaver(tasks)
@@ -81,13 +87,16 @@ class Effects:
         self.of_acknowledgments = self._listeners["on_acknowledged"]
 
     def subscribe(self, listener: Listener) -> None:
-        """Call what `listener` overrides, in the order of subscription."""
+        """Register `listener` for the methods that it overrides. Listeners are called in the order of subscription."""
         for name, listeners in self._listeners.items():
             if getattr(type(listener), name) is not getattr(Listener, name):
                 listeners.append(listener)
 
     def perform(self, partition: Partition, appended: Sequence[Appended] = ()) -> Progress:
-        """Notify all that the changes since the last call concern. `appended`: the batches that this node appended as leader."""
+        """Notify waiting requests, the flusher and listeners of the partition's changes since the last call.
+
+        Return these changes. `appended` holds the batches that this node has just appended as the leader.
+        """
         progress = partition.take_progress()
         if appended:  # before the flusher, because the followers need longer than the local sync
             for listener in self._of_appends:
@@ -108,7 +117,7 @@ class Effects:
         return progress
 
     def detach(self, partition: Partition, error: ClusterError) -> None:
-        """The partition leaves this node: fail all requests that wait for it."""
+        """Retire a partition that leaves this node, and fail the requests that wait for it with `error`."""
         partition.status.retire()
         partition.take_progress()
         self.flusher.forget(partition)
@@ -120,14 +129,17 @@ class Effects:
         self._report_role(partition)
 
     def follower_flushed(self, partition: Partition) -> None:
+        """Notify the listeners that a follower on this node has flushed, so that it acknowledges to its leader."""
         for listener in self._listeners["on_follower_flushed"]:
             listener.on_follower_flushed(partition)
 
     def follow_again(self, partition: Partition) -> None:
+        """Request the listeners to restart the partition's replication from the present position of its log."""
         for listener in self._listeners["follow_again"]:
             listener.follow_again(partition)
 
     def configured(self, partition: Partition) -> None:
+        """Notify the listeners that the partition's settings or its mirror may have changed."""
         for listener in self._listeners["on_configured"]:
             listener.on_configured(partition)
 
@@ -161,6 +173,7 @@ class Effects:
             listener.on_role_changed(partition)
 
     def _check_isr(self, partition: Partition) -> None:
+        """Handle a new ISR: a leader fails the waiting producers if the set is too small, a follower wakes its fetches."""
         tp, isr, needed = partition.tp, partition.isr, partition.min_insync_replicas
         if partition.role is not Role.LEADER:
             self.reads.wake(tp)  # a replica that has left the ISR sends its consumers back to the leader

@@ -24,7 +24,10 @@ STORE_SYNC_INTERVAL_S = 1.0
 
 
 class Flusher:
-    """Owned by the node, as are the workers. `on_flushed` is called after each round, for each of its partitions."""
+    """The task that syncs the written partitions of a node to disk, many in one round (group commit).
+
+    `on_flushed` is called after each round, for each of its partitions. The node owns the flusher and its workers.
+    """
 
     def __init__(
         self,
@@ -47,7 +50,7 @@ class Flusher:
         self._store_synced_at = clock.now()
         self._checkpointed_at = float("-inf")
         self._unwritten: dict[Partition, Flush] = {}  # each partition's last flush, if it has no checkpoint yet
-        self._dirty: dict[Partition, None] = {}
+        self._dirty: dict[Partition, None] = {}  # the partitions that the next round syncs
         self._task: asyncio.Task[None] | None = None
         self._wakeup = Wakeup()
         self._is_closing = self._is_syncing = False
@@ -57,14 +60,14 @@ class Flusher:
         self.files_synced = 0
 
     def mark(self, partition: Partition) -> None:
-        """The partition has new bytes: sync them in the next round."""
+        """Schedule a partition that has new bytes for a sync in the next round."""
         if not self._dirty:
             self._task = self._task or self._tasks.spawn(self._run(), "flush rounds")
             self._wakeup.set()
         self._dirty[partition] = None
 
     def forget(self, partition: Partition) -> None:
-        """The partition is being closed or deleted."""
+        """Drop the pending sync and checkpoint of a partition that is being closed or deleted."""
         self._dirty.pop(partition, None)
         self._unwritten.pop(partition, None)
 
@@ -98,6 +101,7 @@ class Flusher:
             self._task = None
 
     async def _round(self) -> None:
+        """Sync all dirty partitions, write the checkpoints that are due, and call `on_flushed` for each synced partition."""
         dirty, self._dirty = self._dirty, {}
         begun = {partition: flush for partition in dirty if (flush := partition.flushes.begin()) is not None}
         self._unwritten.update(begun)
@@ -120,7 +124,7 @@ class Flusher:
             self._store_sync = self._tasks.spawn(self._sync_store(), "sync the store")
 
     async def _sync_store(self) -> None:
-        """Otherwise a power failure loses the checkpoints, and recovery reads much more."""
+        """Sync the key-value store. Otherwise a power failure loses the checkpoints, and recovery reads much more."""
         await self._store_worker.run(self._store.sync)
         self._store_sync, self._store_synced_at = None, self._clock.now()
 
@@ -135,7 +139,10 @@ class Flusher:
         return list(due.values())
 
     def _sync(self, flushes: list[Flush], checkpoints: list[Flush]) -> None:
-        """On the worker. Sync first, checkpoint after: a checkpoint must never claim what the disk does not hold."""
+        """Sync the files of `flushes`, then write `checkpoints` to the store. Runs on the worker thread.
+
+        Sync first, checkpoint after: a checkpoint must never claim what the disk does not hold.
+        """
         began = self._clock.now()
         sync_together(flushes)
         self.files_synced += len(flushes)

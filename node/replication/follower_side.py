@@ -20,7 +20,10 @@ async def _run_here(work: Callable[[], FetchedIds]) -> FetchedIds:
 
 
 class FollowerSide(Listener):
-    """Owned by the node: one receiver per leader node."""
+    """The follower's end of replication on this node: it assigns each followed partition to the receiver for its leader.
+
+    The node owns it.
+    """
 
     def __init__(
         self,
@@ -35,8 +38,10 @@ class FollowerSide(Listener):
         take_room: Callable[[int], bool] = lambda size: True,
         run_in_thread: RunInThread = _run_here,
     ) -> None:
-        """`broker_epoch` returns that of this node's registration. `take_room` returns whether the disk has room
-        for so many bytes of records. `run_in_thread` decompresses large batches of topics that deduplicate.
+        """Subscribe to the changes of the partitions.
+
+        `broker_epoch` returns the epoch of this node's registration. `take_room` returns whether the disk has room for so many
+        bytes of records. `run_in_thread` decompresses large batches of topics that deduplicate.
         """
         self._node_id = replicas.node_id
         throttle = Throttle("follower", replicas)
@@ -90,12 +95,15 @@ class FollowerSide(Listener):
             receiver.remove(partition)
 
     def on_low_space(self) -> None:
-        """Take no more records until there is room again."""
+        """Request all leaders to pause their records until the disk has room again. Internal topics continue."""
         for receiver in self._receivers.values():
             receiver.pause_all()
 
     async def close(self) -> None:
-        """No record arrives afterwards, although partitions may still be opened or get another leader."""
+        """Close all replication streams.
+
+        No record arrives afterwards, although partitions may still be opened or get another leader.
+        """
         self._is_closed = True
         for receiver in list(self._receivers.values()):
             await receiver.close()

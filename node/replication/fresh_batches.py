@@ -13,13 +13,16 @@ SMALL_BYTES = 4 << 10  # to copy such a batch costs less than to send its pieces
 
 @dataclass(slots=True)
 class Room:
-    """Bytes that the fresh batches of one stream may hold in all."""
+    """The memory budget, in bytes, that the unsent batches of all partitions of one replication stream share."""
 
     left: int
 
 
 class FreshBatches:
-    """Of one partition, in order and without a gap, for one follower."""
+    """The newly appended batches of one partition, kept in memory until they are sent to one follower.
+
+    They are in order, and have no gap.
+    """
 
     def __init__(self, room: Room) -> None:
         self._room = room
@@ -36,7 +39,7 @@ class FreshBatches:
             self._batches.append(batch)
 
     def take(self, max_bytes: int) -> Batches:
-        """At least one batch, then as many as fit."""
+        """Remove and return the oldest batches: at least one, and then as many as fit into `max_bytes`."""
         buffers: list[Buffer] = []
         size, next_offset = 0, -1
         while self._batches and (not buffers or size + self._batches[0].size <= max_bytes):
@@ -53,7 +56,7 @@ class FreshBatches:
 
 
 def unpinned(batch: Appended) -> Appended:
-    """The batch, copied into one buffer if it is small, or if it would keep a much larger buffer alive."""
+    """Return the batch, copied into one buffer if it is small or would keep a much larger buffer alive."""
     if batch.size > SMALL_BYTES and max(map(_held, batch.buffers)) <= PINNED_MAX * batch.size:
         return batch
     copy: list[Buffer] = [b"".join(batch.buffers)]
@@ -63,6 +66,6 @@ def unpinned(batch: Appended) -> Appended:
 
 
 def _held(buffer: Buffer) -> int:
-    """Bytes that the buffer keeps in memory."""
+    """Return the number of bytes that the buffer keeps in memory: for a view, the size of the underlying object."""
     owner = buffer.obj if isinstance(buffer, memoryview) else buffer
     return len(owner) if isinstance(owner, (bytes, bytearray)) else len(buffer)

@@ -1,4 +1,4 @@
-"""Whether this node copies so many records that its delays are due to the load."""
+"""Measures whether this node receives so many records from leaders that its delays are due to the load."""
 
 from quorumlog.host.ports import Clock
 
@@ -7,7 +7,10 @@ from .slow_node_detector import BUSY_BYTES_PER_S
 
 
 class Intake:
-    """Owned by the broker's session. A leader knows only what it sends itself, so the heartbeats carry the sum of all."""
+    """A meter for the rate at which this node receives records as a follower.
+
+    A leader knows only what it sends itself, so the heartbeats report on the sum from all leaders. The broker's session owns it.
+    """
 
     def __init__(self, replicas: Replicas, clock: Clock) -> None:
         self._replicas = replicas
@@ -15,7 +18,7 @@ class Intake:
         self._last = replicas.received_bytes, clock.now()
 
     def was_high(self) -> bool:
-        """Since the last call."""
+        """Return whether this node has received more than BUSY_BYTES_PER_S from its leaders since the last call."""
         (bytes_before, then), self._last = self._last, (self._replicas.received_bytes, self._clock.now())
         received_bytes, now = self._last
         return received_bytes - bytes_before > BUSY_BYTES_PER_S * (now - then)

@@ -41,7 +41,10 @@ FINAL_REFUSALS = (ErrorCode.ineligible_replica, ErrorCode.invalid_request)
 
 
 class IsrUpdates:
-    """Owned by the node: one task, for as long as the node runs."""
+    """The task that proposes ISR changes, and reports damaged replicas, to the controller.
+
+    The node owns it, and runs it until it stops.
+    """
 
     def __init__(
         self,
@@ -67,8 +70,8 @@ class IsrUpdates:
         self._clock = clock
         self._interval_s = interval_s
         self._rounds_to_skip = 0
-        self._searched_with: Mapping[NodeId, Broker] | None = None
-        self._full: dict[Partition, None] = {}
+        self._searched_with: Mapping[NodeId, Broker] | None = None  # the image's brokers at the last search
+        self._full: dict[Partition, None] = {}  # partitions that refused records for lack of disk space
         self._task: asyncio.Task[None] | None = None
 
     def start(self) -> None:
@@ -79,18 +82,24 @@ class IsrUpdates:
         await cancelled(self._task)
 
     def on_full(self, partition: Partition) -> None:
-        """Let another replica lead, if enough are in sync without this one: it may have room."""
+        """Schedule the handover of a partition for which the disk has no room.
+
+        Another replica, which may have room, then leads, if enough replicas are in sync without this one.
+        """
         if len(self._full) < PROPOSALS_MAX:
             self._full[partition] = None
             self._changes.note(partition)
 
     @property
     def has_damage_to_report(self) -> bool:
-        """Whether the controller has yet to answer a report of damage: it could elect a replica that lacks records."""
+        """Whether a damaged replica is not yet reported to the controller, which could therefore elect it as leader."""
         return bool(self._replicas.repairs.unreported)
 
     def _on_image(self, old: Image, image: Image, records: tuple[Record, ...] | None) -> None:
-        """A node may have returned, or the controller may have removed a member from a set."""
+        """Schedule a check of the ISRs that the new image affects.
+
+        A node may have returned, or the controller may have removed a member from a set.
+        """
         if records is None or image.brokers is not old.brokers:
             self._schedule.review_all()
             return
@@ -99,7 +108,7 @@ class IsrUpdates:
                 self._changes.note(here)
 
     async def _next_round(self) -> None:
-        """Rounds without work are left out. The others keep their times."""
+        """Wait for the next round that has work. Skipped rounds do not shift the times of later ones."""
         began = self._clock.now()
         if not (self._full or self.has_damage_to_report or self._rounds_to_skip):
             await self._schedule.wait()
@@ -118,6 +127,7 @@ class IsrUpdates:
                 logger.info("ISRs are not changed now: %s", error)
 
     async def _propose(self) -> None:
+        """Check the ISRs of all due partitions, and propose changes. If none is needed, skip some of the next rounds."""
         brokers = self._cluster.image.brokers
         if self._rounds_to_skip and brokers is self._searched_with:  # otherwise a node may have returned
             self._rounds_to_skip -= 1
@@ -131,7 +141,10 @@ class IsrUpdates:
             self._rounds_to_skip = min(count // PARTITIONS_PER_ROUND, ROUNDS_SKIPPED_MAX)
 
     async def _propose_for(self, partitions: Iterable[Partition]) -> bool:
-        """One request for those that want another set; False if none does."""
+        """Send one AlterIsr request for those partitions that need another ISR.
+
+        Return whether a change was proposed, or a follower is awaited.
+        """
         now, excluded = self._clock.now(), excluded_nodes(self._cluster.image)
         wanted: dict[PartitionKey, tuple[Partition, tuple[int, ...]]] = {}
         held: dict[PartitionKey, tuple[int, ...]] = {}
@@ -154,7 +167,7 @@ class IsrUpdates:
         for partition, isr in wanted.values():
             partition.replica.isr_proposed(isr, now)
         request = AlterIsr(self._replicas.node_id, self._session.broker_epoch, proposals)
-        # No answer is no refusal: the change may still be committed, so the partition goes on counting the larger set.
+        # After a timeout the change may still be committed, so the partition continues to count the larger set.
         reply = await self._controller.request(request, timeout_s=REQUEST_TIMEOUT_S)
         assert isinstance(reply, AlterIsrReply)
         summary = Summary(logger)
@@ -165,7 +178,7 @@ class IsrUpdates:
         return True
 
     def _is_settled(self, partition: Partition) -> bool:
-        """Whether the members of the set have the whole log, and the other replicas are fenced."""
+        """Return whether the ISR needs no check: its members have the whole log, and the other replicas are fenced."""
         replica, is_live = partition.replica, self._cluster.image.is_live
         if len(replica.isr) == len(replica.replicas) and replica.is_at_rest():
             return True
@@ -175,6 +188,7 @@ class IsrUpdates:
     def _await_close_followers(
         self, partition: Partition, now: float, excluded: frozenset[NodeId]
     ) -> list[tuple[Partition, NodeId]]:
+        """Let commits wait for followers that have nearly caught up, so that they can join the ISR. Return these followers."""
         close = partition.replica.close_followers(now)
         admitted = self._admitted(partition, (*partition.isr, *close), excluded) if close else ()
         awaited = [node for node in close if node in admitted]
@@ -189,7 +203,7 @@ class IsrUpdates:
                 self._replicas.effects.perform(partition)
 
     def _admitted(self, partition: Partition, isr: tuple[NodeId, ...], excluded: frozenset[NodeId]) -> tuple[NodeId, ...]:
-        """The set without new members that the controller would refuse or remove: fenced, about to stop, or on probation."""
+        """Return `isr` without the new members that the controller would refuse or remove: fenced, stopping, or on probation."""
         image, members = self._cluster.image, list(isr)
         state = image.partition(*partition.tp)
         for node in sorted(set(isr) - set(partition.isr)):
@@ -228,12 +242,16 @@ class IsrUpdates:
             unreported.pop(partition, None)
 
     def _on_not_excluded(self, partition: Partition) -> None:
+        """Schedule another report of the damage, because the controller has not removed the replica from the ISR."""
         if partition.damage is None or partition.damage.is_certain:
             logger.error("%s: damaged, and no other replica has what is committed; it is not repaired yet", partition.tp)
         asyncio.get_running_loop().call_later(DAMAGE_RETRY_S, self._replicas.repairs.on_refused, partition)
 
     async def _hand_over_full(self) -> None:
-        """For the controller a replica that can take no more is as good as a damaged one. It joins again when it has room."""
+        """Give up the leadership of partitions without disk space, by reporting their replicas as damaged.
+
+        Such a replica joins the ISR again when it has room.
+        """
         full, self._full = self._full, {}
         for partition in full:
             if partition.role is Role.LEADER and len(partition.isr) > partition.min_insync_replicas:

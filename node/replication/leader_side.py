@@ -19,10 +19,16 @@ from .throttle import Throttle
 
 
 class LeaderSide(Listener):
-    """Owned by the node: serves the streams of all followers, and notifies them of changes in the partitions."""
+    """The leader's end of replication on this node: it serves all followers' streams, and passes changes to them.
+
+    The node owns it.
+    """
 
     def __init__(self, replicas: Replicas, *, clock: Clock, message_bytes: int, has_readers: bool = False) -> None:
-        """`has_readers`: consumers may be sent to followers (KIP-392), which then need each high watermark soon."""
+        """Subscribe to the changes of the partitions.
+
+        `has_readers` says that consumers may read from followers (KIP-392), which then need each high watermark soon.
+        """
         self._senders = senders = Senders()
         throttle = Throttle("leader", replicas)
         self._new_sender: Callable[[PeerStream], ReplicaSender] = lambda stream: ReplicaSender(
@@ -39,12 +45,12 @@ class LeaderSide(Listener):
             sender.end()
 
     def broker_epoch_of(self, partition: Partition, node_id: NodeId) -> BrokerEpoch:
-        """The registration of the follower's node when it sent its position; -1 if it has no stream now."""
+        """Return the broker epoch that the follower sent with its position in the partition; -1 if it has no stream now."""
         epochs = (sender.broker_epoch_in(partition) for sender in self._senders.of(partition) if sender.follower == node_id)
         return max(epochs, default=-1)
 
     def is_current(self, partition: Partition, node_id: NodeId) -> bool:
-        """Whether the follower receives new batches as they are appended. False while it catches up, or has no stream."""
+        """Return whether the follower receives new batches as they are appended. False while it catches up, or has no stream."""
         return any(sender.is_current(partition) for sender in self._senders.of(partition) if sender.follower == node_id)
 
     @property
@@ -53,7 +59,7 @@ class LeaderSide(Listener):
         return len(self._senders)
 
     def take_sent_bytes(self) -> dict[NodeId, int]:
-        """The bytes of records that were sent to each follower since the last call."""
+        """Return the bytes of records that were sent to each follower since the last call, and reset the counters."""
         sent_bytes = dict(self._senders.sent_bytes)
         self._senders.sent_bytes.clear()
         return sent_bytes
@@ -71,6 +77,6 @@ class LeaderSide(Listener):
             sender.queue_watermarks(partition)
 
     def on_role_changed(self, partition: Partition) -> None:
-        """The previous leader epoch has ended. The followers begin again in the new one."""
+        """Stop sending the partition, because its leader epoch has ended. The followers begin again in the new one."""
         for sender in list(self._senders.of(partition)):
             sender.drop(partition)

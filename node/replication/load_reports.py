@@ -34,15 +34,15 @@ MEASURED_S = 5.0  # the least time over which traffic is measured
 
 @dataclass(slots=True)
 class LogGrowth:
-    """How fast the log of one led partition grows. `node/measures/traffic.py` counts what clients send and receive."""
+    """The write rate of one partition that this node leads. `node/measures/traffic.py` counts what clients send and receive."""
 
-    end_offset: int
-    at: float
+    end_offset: int  # the log end offset at the last measurement
+    at: float  # the time of that measurement
     bytes_per_s: int = UNKNOWN
     is_idle: bool = False
 
     def measure(self, partition: Partition, now: float) -> int:
-        """Bytes per second, from the number of new records and the average size of a record in the log."""
+        """Update and return the write rate in bytes per second, estimated from the new records and their average size."""
         seconds = now - self.at
         if seconds >= MEASURED_S:
             records = max(1, partition.log_end_offset - partition.log.start_offset)
@@ -54,7 +54,10 @@ class LogGrowth:
 
 
 class LoadReports:
-    """Owned by the node. `run` is a task that ends with it."""
+    """The task that periodically reports the size and write rate of each led partition to the controller.
+
+    The node owns it; `run` ends with the node.
+    """
 
     def __init__(
         self, replicas: Replicas, changes: Changes, controller: ControllerClient, session: BrokerSession, clock: Clock
@@ -78,6 +81,7 @@ class LoadReports:
             reported_to, due_at = target, self._clock.now() + (INTERVAL_S if is_done else RETRY_S)
 
     async def _report(self, *, only_changes: bool) -> bool:
+        """Send one load report, and return whether the controller has accepted it."""
         try:
             await self._send_parts(only_changes=only_changes)
         except ClusterError as error:

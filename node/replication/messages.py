@@ -29,7 +29,7 @@ def encode_leader_message(message: LeaderMessage, records: list[Buffer]) -> list
 
 
 def decode_leader_message(data: bytes) -> Sections:
-    """Each section with its record batches, which are views into `data`. Raises BadMessage."""
+    """Parse a leader's message into its sections, each with its record batches as a view into `data`. Raises BadMessage."""
     view = memoryview(data)
     if view.nbytes < LENGTH.size:
         raise BadMessage(f"{len(data)} bytes are no message")

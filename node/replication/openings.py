@@ -24,9 +24,10 @@ OpenSome = Callable[[Mapping[PartitionKey, bool], Summary], None]
 
 
 class Openings:
-    """Owned by the node's replicas. `open_some` receives partitions, each with whether it is known to be blank.
+    """The queue of partitions that this node has to open. `Replicas` owns it.
 
-    `on_all_open` is called when the last one that had to wait is open.
+    `open_some` opens the given partitions; each comes with whether it is known to be blank (new, without data). `on_all_open` is
+    called when the last one that had to wait is open.
     """
 
     def __init__(
@@ -52,7 +53,10 @@ class Openings:
         self._store_sync: asyncio.Task[None] | None = None
 
     def open(self, keys: Sequence[PartitionKey], created: Collection[PartitionKey], summary: Summary, cause: str) -> None:
-        """`created` did not exist before the present image, so that neither the disk nor the store has anything of them."""
+        """Open the partitions `keys`: at once if they are few, otherwise in the background.
+
+        Those in `created` did not exist before the present image, so neither the disk nor the store has data of them.
+        """
         self._put_blank([key for key in keys if key in created])
         if len(keys) <= self._at_once_max:
             self._open_some({key: self.waiting.pop(key, key in created) for key in keys}, summary)
@@ -63,7 +67,10 @@ class Openings:
             self._task = self._tasks.spawn(self._open_waiting(cause), "open partitions")
 
     def open_if_blank(self, key: PartitionKey) -> None:
-        """A request needs this partition. Others wait for their turn: a recovery takes long, and can fail."""
+        """Open a waiting partition at once for a request, if it is new and has no data.
+
+        Others wait for their turn, because a recovery takes long and can fail.
+        """
         if self.waiting.get(key):
             self._open_some({key: self.waiting.pop(key)}, self._summary)
 
@@ -81,7 +88,10 @@ class Openings:
         self._on_all_open()
 
     def _put_blank(self, keys: Sequence[PartitionKey]) -> None:
-        """One write and one sync for all. A crash in the first append must find that the store knew the log."""
+        """Record new, empty logs in the store, with one write and one sync for all.
+
+        After a crash during the first append, recovery must find the log in the store.
+        """
         if not keys:
             return
         batch = WriteBatch()

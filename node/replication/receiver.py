@@ -40,14 +40,20 @@ RunInThread = Callable[[Callable[[], FetchedIds]], Awaitable[FetchedIds]]
 
 
 class _Interrupted(Exception):
-    """These sections of a message would block the event loop. The stream holds back later messages until they are appended."""
+    """Raised with the sections of a message whose decompression would block the event loop.
+
+    The stream holds back later messages until these sections are appended.
+    """
 
     def __init__(self, sections: Sections) -> None:
         self.sections = sections
 
 
 class ReplicaReceiver:
-    """Lives as long as partitions are followed from `leader`. `on_idle` is called when it has ended."""
+    """The follower's end of the replication stream to one leader node: it appends batches and acknowledges them.
+
+    It runs as long as partitions are followed from `leader`, and then calls `on_idle`. `sender.py` has an example of a stream.
+    """
 
     def __init__(
         self,
@@ -76,26 +82,28 @@ class ReplicaReceiver:
         self._take_room = take_room
         self._run_in_thread = run_in_thread
         self._on_idle = on_idle
+        # All followed partitions, each with its number in messages; -1 until it has begun.
         self._handles: dict[Partition, int] = {}
-        self._partitions: dict[int, Partition] = {}
-        self._next_handle = 0
-        self._begins: dict[Partition, None] = {}
-        self._ends: list[int] = []
-        self._acknowledgments: dict[Partition, None] = {}
+        self._partitions: dict[int, Partition] = {}  # the inverse of `_handles`; sections with other handles are ignored
+        self._next_handle = 0  # only rises: a handle is never used again
+        self._begins: dict[Partition, None] = {}  # partitions whose position is still to be sent
+        self._ends: list[int] = []  # ended handles that the next message reports
+        self._acknowledgments: dict[Partition, None] = {}  # partitions whose flushed offset the next message reports
         self._uncommitted: dict[Partition, None] = {}  # the offset that was sent last may be above the high watermark
-        self._pauses: dict[Partition, None] = {}
-        self._resumes: dict[Partition, None] = {}
-        self._paused: dict[Partition, None] = {}
+        self._pauses: dict[Partition, None] = {}  # pause requests for the next message; a subset of `_paused`
+        self._resumes: dict[Partition, None] = {}  # resume requests for the next message
+        self._paused: dict[Partition, None] = {}  # by the throttle, or for lack of disk space
         self._resume_timer: asyncio.TimerHandle | None = None
         self._wakeup = Wakeup()
         self._sent_at = 0.0  # by the loop's time
         self._ping_timer: asyncio.TimerHandle | None = None
         self._retries: dict[asyncio.TimerHandle, None] = {}
-        self._refusals: dict[Partition, int] = {}  # in a row
+        self._refusals: dict[Partition, int] = {}  # consecutive refusals of each partition, for the backoff
         self._summary = Summary(logger)  # of the message that is being read
         self._task = tasks.spawn(self._run(), f"fetch from node {leader}")
 
     def add(self, partition: Partition) -> None:
+        """Start to follow the partition on this stream."""
         self._handles[partition] = -1
         self._begin(partition)
 
@@ -109,6 +117,7 @@ class ReplicaReceiver:
         self._wakeup.set()
 
     def acknowledge(self, partition: Partition) -> None:
+        """Schedule the partition's flushed offset for the next message to the leader."""
         if not self._acknowledgments:
             self._wakeup.set()
         self._acknowledgments[partition] = None
@@ -167,13 +176,17 @@ class ReplicaReceiver:
         self._acknowledgments.clear()
 
     def _begin(self, partition: Partition) -> None:
+        """Schedule the partition's position for the next message, so that the leader sends records from there."""
         if partition in self._handles:
             self._end_handle(partition)
             self._begins[partition] = None
             self._wakeup.set()
 
     def _end_handle(self, partition: Partition) -> None:
-        """Ignore what the leader has sent already. It does not continue the log, and the gap would pass for a compaction."""
+        """Invalidate the partition's handle, so that sections which the leader has already sent are ignored.
+
+        They would not continue the log, and the gap would look like a compaction.
+        """
         if (handle := self._handles.get(partition, -1)) >= 0:
             self._handles[partition] = -1
             del self._partitions[handle]
@@ -229,7 +242,10 @@ class ReplicaReceiver:
         return message
 
     def _add_begins(self, message: FollowerMessage) -> None:
-        """The leader handles a message without a pause, so thousands of partitions begin in several."""
+        """Add the positions of up to BEGINS_MAX partitions to the message.
+
+        The limit exists because the leader handles a message without a pause.
+        """
         for partition in list(islice(self._begins, BEGINS_MAX)):
             del self._begins[partition]
             self._add_begin(message, partition)
@@ -240,7 +256,10 @@ class ReplicaReceiver:
             self._wakeup.set_within(BEGINS_PAUSE_S)
 
     def _add_begin(self, message: FollowerMessage, partition: Partition) -> None:
-        """Use a new handle each time. Messages that the leader sent for the old one, before it read this, are then ignored."""
+        """Add the partition's position to the message, under a new handle.
+
+        Sections that the leader sent for the old handle, before it read this message, are then ignored.
+        """
         handle = self._next_handle
         self._next_handle += 1
         self._handles[partition] = handle
@@ -277,7 +296,7 @@ class ReplicaReceiver:
             self._summary = Summary(logger)
 
     async def _continue_slowly(self, sections: Sections) -> None:
-        """The rest of a message, with its decompressions in a thread."""
+        """Apply the remaining sections of a message, and decompress their event ids in a thread."""
         for section, records in sections:
             partition, event_ids = self._partitions.get(section.handle), None
             if partition is not None and partition.dedup is not None:
@@ -288,7 +307,10 @@ class ReplicaReceiver:
     def _take(
         self, partition: Partition, section: Section, records: memoryview, event_ids: FetchedIds | None, wall_ms: int
     ) -> None:
-        """Ignore the section if its leader epoch has ended."""
+        """Apply one section from the leader: append its records and take its watermarks, or handle its refusal.
+
+        The section is ignored if its leader epoch has ended.
+        """
         if (leader_epoch := section.leader_epoch) != partition.replica.leader_epoch:
             return
         try:
@@ -353,7 +375,7 @@ class ReplicaReceiver:
         self._resumes.clear()
 
     def _brake(self, partition: Partition, size: int) -> None:
-        """Count the received bytes. If there are more than the throttle allows, let the leader pause for as long as necessary."""
+        """Count the received bytes, and request the leader to pause if the disk is full or the throttle is exceeded."""
         self._replicas.received_bytes += size
         if not self._has_room_for(partition, size):
             self._pause(partition, NO_ROOM_S)
@@ -367,17 +389,23 @@ class ReplicaReceiver:
                 self._pause(partition, bucket.wait_s(now))
 
     def pause_all(self) -> None:
-        """The disk has no room for more records."""
+        """Request the leader to pause all partitions except those of internal topics, because the disk is full."""
         for partition in self._partitions.values():
             if not is_internal(partition.tp.topic):
                 self._pause(partition, NO_ROOM_S)
 
     def _has_room_for(self, partition: Partition, size: int) -> bool:
-        """Records of internal topics are always accepted: they are small, and groups cannot work without them."""
+        """Count `size` bytes against the free disk space, and return whether the partition may receive records.
+
+        Records of internal topics are always accepted: they are small, and groups cannot work without them.
+        """
         return is_internal(partition.tp.topic) or self._take_room(size)
 
     def _pause(self, partition: Partition, wait_s: float) -> None:
-        """Let the leader send no records. It continues to send its log start, because deletions may make room."""
+        """Request the leader to stop sending the partition's records.
+
+        It continues to send its log start offset, because deletions may make room.
+        """
         if partition not in self._paused:
             self._paused[partition] = self._pauses[partition] = None
             self._wakeup.set()
@@ -388,6 +416,7 @@ class ReplicaReceiver:
             self._resume_timer = asyncio.get_running_loop().call_later(wait_s, self._resume)
 
     def _resume(self) -> None:
+        """Request records again for the paused partitions that the disk space and the throttle now permit."""
         self._resume_timer = None
         now = self._clock.now()
         for partition in list(self._paused):
@@ -407,7 +436,7 @@ class ReplicaReceiver:
             waiting.pop(partition, None)
 
     def _begin_later(self, partition: Partition) -> None:
-        """Try again after a pause, because the leader has refused the partition, or this node the leader's records."""
+        """Send the partition's position again after a backoff, because the leader has refused it, or this node the records."""
 
         def begin() -> None:
             self._retries.pop(timer, None)
@@ -421,7 +450,7 @@ class ReplicaReceiver:
 
 
 def _name_of(error_code: int) -> str:
-    """The name of the code, or its number if only a later version of the leader knows it."""
+    """Return the name of an error code, or its number if only a later version of the leader knows it."""
     try:
         return ErrorCode(error_code).name
     except ValueError:

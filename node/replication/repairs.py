@@ -1,4 +1,4 @@
-"""Replicas with damaged bytes: reported to the controller, truncated when nobody counts them as complete, and fetched again.
+"""Repairs damaged replicas: each is reported to the controller, truncated when nobody counts it as complete, and fetched again.
 
 damage -> reported by `IsrUpdates` -> out of the ISR -> a request to the leader -> it answers INELIGIBLE_REPLICA
        -> truncated at the damage -> fetched again
@@ -19,12 +19,12 @@ logger = logging.getLogger(__name__)
 
 
 class Repairs(Listener):
-    """Owned by the node's replicas, which give it each new image."""
+    """The coordinator of the repairs of damaged replicas on this node. `Replicas` owns it, and gives it each new image."""
 
     def __init__(self, node_id: NodeId, effects: Effects) -> None:
         self.image: Image | None = None
         self.unreported: dict[Partition, None] = {}
-        """The controller has to learn of their damage; `IsrUpdates` reports it."""
+        """Damaged partitions that `IsrUpdates` has yet to report to the controller."""
         self._node_id = node_id
         self._effects = effects
         self._reported: dict[Partition, Damage] = {}
@@ -45,12 +45,18 @@ class Repairs(Listener):
             logger.error("%s %s offset %s: %s", partition.tp, what, damage.offset, damage.reason)
 
     def on_refused(self, partition: Partition) -> None:
-        """The controller could do nothing: no other replica had what is committed. One may have it by now."""
+        """Report the damage again, after the controller has refused to exclude the replica.
+
+        No other replica had all committed records then, but one may have them by now.
+        """
         self._reported.pop(partition, None)
         self._effects.perform(partition)
 
     def on_released(self, partition: Partition) -> bool:
-        """The leader does not count this replica until it sends a new position. True if the replica was repaired."""
+        """Truncate the damaged replica, now that its leader has permitted it. Return True if it was truncated.
+
+        The leader does not count this replica until it sends a new position.
+        """
         state = self._state_of(partition)
         if partition.damage is None or state is None or not self._may_repair(partition, state):
             return False
@@ -72,7 +78,7 @@ class Repairs(Listener):
         raise ClusterError(ErrorCode.kafka_storage_error, f"{partition.tp}: node {follower} is damaged, and counts as complete")
 
     def is_replaceable(self, partition: Partition) -> bool:
-        """Whether another replica is complete, from which this one can be repaired."""
+        """Return whether another replica is complete (in the ISR or ELR), so that this one can be repaired from it."""
         state = self._state_of(partition)
         return state is not None and any(node != self._node_id for node in (*state.isr, *state.elr))
 
@@ -82,7 +88,7 @@ class Repairs(Listener):
         return sum(one.damage is not None and one.role is Role.LEADER for one in self._reported)
 
     def forget(self, partition: Partition) -> None:
-        """The partition leaves this node."""
+        """Drop the repair state of a partition that leaves this node."""
         self._requested.discard(partition)
         self._reported.pop(partition, None)
         self.unreported.pop(partition, None)
@@ -93,12 +99,15 @@ class Repairs(Listener):
         return None if self.image is None else self.image.partition(partition.tp.topic, partition.tp.partition)
 
     def _may_repair(self, partition: Partition, state: PartitionState) -> bool:
-        """Only a replica that nobody counts as complete may be truncated."""
+        """Return whether this replica may be truncated: it is a follower, and neither in the ISR nor in the ELR."""
         is_current = (state.topic_id, state.partition_epoch) == (partition.topic_id, partition.partition_epoch)
         return is_current and partition.role is Role.FOLLOWER and self._node_id not in (*state.isr, *state.elr)
 
     def _begin(self, partition: Partition) -> None:
-        """Request it from the leader first: by the position that it knows, this replica may be about to join the ISR."""
+        """Request the leader's permission to truncate, or truncate at once if there is no leader.
+
+        By the position that the leader knows, this replica may be about to join the ISR.
+        """
         if partition.leader_id < 0:
             self._repair(partition)  # the next leader learns the position from the log as it is then
         elif partition not in self._requested:

@@ -41,7 +41,10 @@ DELETED_AT_ONCE_MAX = 50
 
 
 class Replicas:
-    """Owned by the node."""
+    """The set of partition replicas on this node, which it opens, updates and deletes to match the cluster image.
+
+    The node owns it.
+    """
 
     def __init__(
         self,
@@ -59,7 +62,7 @@ class Replicas:
         read_workers: Sequence[Worker] = (),
     ) -> None:
         self._incarnation_id = incarnation_id
-        self.is_registered = False
+        self.is_registered = False  # the image contains this process's registration; no partition is opened before that
         self.received_bytes = 0  # of records, from leaders
         self.node_id = node_id
         self._disk = disk
@@ -87,13 +90,16 @@ class Replicas:
         self.image: Image | None = None
         self._configs: dict[str, TopicConfig] = {}  # by the present image: the partitions of a topic share one
         self._deleting: set[PartitionKey] = set()  # their files are deleted before they may be opened again
-        self._idle: list[Partition] = []  # those of them whose files nothing holds any more
+        self._idle: list[Partition] = []  # those of `_deleting` whose files are no longer in use
         self._deletion: asyncio.Task[None] | None = None
 
     # --- finding
 
     def get(self, tp: TopicPartition, image: Image) -> Partition:
-        """The partition, if it is here. Raises NOT_LEADER_OR_FOLLOWER or UNKNOWN_TOPIC_OR_PARTITION."""
+        """Return the local replica of a partition.
+
+        Raises NOT_LEADER_OR_FOLLOWER or UNKNOWN_TOPIC_OR_PARTITION if there is none.
+        """
         partition = self.partitions.get(tp)
         if partition is not None:
             return partition
@@ -106,18 +112,21 @@ class Replicas:
         return partition
 
     def find(self, key: PartitionKey) -> Partition | None:
-        """The partition, if it is here. A new one that waits to be opened is opened now."""
+        """Return the local replica with this topic id and index, or None. A new one that waits to be opened is opened now."""
         if self.is_opening:
             self._openings.open_if_blank(key)
         return self.by_id.get(key)
 
     def of_topic(self, topic: str, image: Image) -> list[Partition]:
-        """The replicas of a topic that are here, in the order of their numbers."""
+        """Return the local replicas of a topic, ordered by partition index."""
         count = len(image.topics[topic].partitions) if topic in image.topics else 0
         return [one for index in range(count) if (one := self.partitions.get(TopicPartition(topic, index))) is not None]
 
     def in_parts(self) -> InParts[Partition]:
-        """The partitions that are here now. One that leaves before its part comes is retired then."""
+        """Return an asynchronous iterator over all local partitions, in chunks.
+
+        A partition that leaves the node before its chunk is reached is still included, but retired.
+        """
         return InParts(list(self.by_id.values()), self._settings.handled_at_once_max)
 
     @property
@@ -128,10 +137,11 @@ class Replicas:
     # --- the cluster image
 
     def on_image(self, _old: Image, image: Image, records: tuple[Record, ...] | None) -> None:
+        """Open, delete and reconfigure the local partitions according to a new image. `records` is None after a snapshot."""
         self._configs.clear()
         if not self.is_registered:
-            # Until our own registration shows, the image speaks of the process before us. Going on as the leader it was, in
-            # the same epoch but without what it had not synced, would put other records at offsets that followers have.
+            # Until the image has this process's registration, it describes the previous process. To continue as leader in
+            # its epoch, without its unsynced records, would put different records at offsets that followers have.
             broker = image.broker(self.node_id)
             if broker is None or broker.incarnation_id != self._incarnation_id:
                 return
@@ -151,6 +161,7 @@ class Replicas:
             self._apply_configs(image, [p for p in self.by_id.values() if p.tp.topic in topics])
 
     def _touched(self, records: tuple[Record, ...]) -> set[PartitionKey]:
+        """Return the keys of the partitions that these metadata records affect."""
         keys: set[PartitionKey] = set()
         whole: set[UUID] = set()
         for record in records:
@@ -174,6 +185,7 @@ class Replicas:
     def _reconcile(
         self, image: Image, keys: Iterable[PartitionKey], cause: str = "", created: Collection[PartitionKey] = ()
     ) -> None:
+        """Open, update or remove each of these partitions, so that it matches the image."""
         self.image = self.repairs.image = image
         summary, closed = Summary(logger), []
         for key in sorted(keys, key=lambda key: (key[0].int, key[1])):
@@ -264,7 +276,7 @@ class Replicas:
             self._deletion = self._tasks.spawn(self._delete_idle(), "delete partitions")
 
     async def _delete_idle(self) -> None:
-        """Delete in parts, because the files of thousands of partitions take seconds."""
+        """Delete the files of removed partitions in chunks, because thousands of them take seconds."""
         while self._idle:
             part, self._idle = self._idle[:DELETED_AT_ONCE_MAX], self._idle[DELETED_AT_ONCE_MAX:]
             self._delete(part)
@@ -295,8 +307,10 @@ class Replicas:
     # --- maintenance
 
     def set_strays_aside(self) -> asyncio.Task[None]:
-        """Move away what lies in the log directory and belongs to no partition of ours: topics that were deleted, or moved, while
-        this node was down. Called once the image is known to be current; moved rather than deleted, in case it is wrong.
+        """Start a task that moves log directories which belong to no partition of this node to `stray/`.
+
+        Their topics were deleted or moved while the node was down. Call it once the image is known to be current. The directories
+        are not deleted, in case the image is wrong.
         """
         return self._tasks.spawn(self._search_strays(), "set strays aside")
 
@@ -310,13 +324,14 @@ class Replicas:
         self._set_aside(keys, names)
 
     def _is_in_use(self, key: PartitionKey) -> bool:
-        """A flush may still use what is being deleted."""
+        """Return whether the partition is open, waits to be opened, or is being deleted (a flush may still use its files)."""
         return key in self.by_id or key in self._deleting or key in self._openings.waiting
 
     def _set_aside(self, keys: Iterable[PartitionKey], names: Mapping[str, PartitionKey]) -> None:
-        """Check them again, because partitions come and go during the search.
+        """Delete the store's entries of stray partitions, and move their directories to `stray/`.
 
-        What the store knows of them goes first: keys without files would be taken for damage when such a partition comes back.
+        Each is checked again, because partitions come and go during the search. The entries are deleted first: if such a
+        partition returns, keys without files would count as damage.
         """
         batch = WriteBatch()
         for key in dict.fromkeys((*keys, *names.values())):
@@ -379,5 +394,6 @@ def _state_in(image: Image, key: PartitionKey) -> PartitionState | None:
 
 
 def _owner_of(directory: str) -> PartitionKey | None:
+    """Return the topic id and partition index in the name of a log directory, or None for any other name."""
     owner = parse_directory_name(directory)
     return None if owner is None else (owner[1], owner[0].partition)

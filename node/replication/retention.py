@@ -9,7 +9,7 @@ from .schedule import Changes, PartitionSchedule
 
 
 class Retention:
-    """Owned by the node. `run` is a task that ends with it."""
+    """The task that periodically deletes expired segments of the local partitions. The node owns it; `run` ends with the node."""
 
     def __init__(self, replicas: Replicas, changes: Changes) -> None:
         self._replicas = replicas

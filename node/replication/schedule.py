@@ -20,7 +20,10 @@ REVIEW_MS = 3_600_000  # all partitions are due at this interval: a change witho
 
 
 class Changes(Listener):
-    """Owned by the node. A notification costs one call, however many schedules there are."""
+    """The collector of changed partitions, which makes them due in every `PartitionSchedule`.
+
+    A notification costs one call, however many schedules there are. The node owns it.
+    """
 
     def __init__(self, replicas: Replicas, clock: Clock, *, part_size: int) -> None:
         self.clock, self.part_size = clock, part_size
@@ -31,6 +34,7 @@ class Changes(Listener):
         replicas.effects.subscribe(self)
 
     def note(self, partition: Partition, appended: Sequence[Appended] = ()) -> None:
+        """Record that the partition has changed, so that it becomes due in all schedules."""
         if not self._new:
             self.noted.set()
         self._new[partition] = None
@@ -42,7 +46,7 @@ class Changes(Listener):
         self._new.update(dict.fromkeys(self._replicas.by_id.values()))
 
     def distribute(self) -> None:
-        """Pass on to all schedules what was noted."""
+        """Make the partitions that were noted since the last call due in all schedules."""
         if self._new:
             changed, self._new = self._new, {}
             retired = [partition for partition in changed if partition.status.is_retired]
@@ -51,18 +55,22 @@ class Changes(Listener):
 
 
 class PartitionSchedule:
-    """Of one kind of work, which owns it. All partitions are due at first."""
+    """The set of partitions that one kind of periodic work has to visit, now or later.
+
+    The work owns it. All partitions are due at first.
+    """
 
     def __init__(self, changes: Changes) -> None:
         self._changes = changes
         self._due: dict[Partition, None] = {}
-        self._until_ms: dict[Partition, float] = {}
-        self._next_ms = NEVER
+        self._until_ms: dict[Partition, float] = {}  # the time to which each partition was last postponed
+        self._next_ms = NEVER  # no postponed partition becomes due by time before this
         self._reviewed_ms = changes.clock.wall_ms()
         changes.schedules.append(self)
         changes.note_all()
 
     def due(self) -> list[Partition]:
+        """Return the partitions that need a visit now."""
         self._changes.distribute()
         wall_ms = self._changes.clock.wall_ms()
         if abs(wall_ms - self._reviewed_ms) >= REVIEW_MS:
@@ -73,7 +81,10 @@ class PartitionSchedule:
         return list(self._due)
 
     def in_parts(self) -> InParts[Partition]:
-        """Those that are due now. One that leaves the node before its part comes is retired then."""
+        """Return an asynchronous iterator over the partitions that are due now, in chunks.
+
+        A partition that leaves the node before its chunk is reached is still included, but retired.
+        """
         return InParts(self.due(), self._changes.part_size)
 
     async def wait(self) -> None:
@@ -83,18 +94,20 @@ class PartitionSchedule:
             await self._changes.noted.wait()
 
     def postpone(self, partition: Partition, until_ms: float = NEVER) -> None:
-        """In its present state, the partition needs no work before this time of the wall clock."""
+        """Skip the partition until it changes, or until the wall clock reaches `until_ms`."""
         if partition in self._due:
             del self._due[partition]
             self._until_ms[partition] = until_ms
             self._next_ms = min(self._next_ms, until_ms)
 
     def review_all(self) -> None:
+        """Make all postponed partitions due now."""
         self._due |= dict.fromkeys(self._until_ms)
         self._reviewed_ms = self._changes.clock.wall_ms()
         self._changes.noted.set()
 
     def update(self, changed: dict[Partition, None], retired: Sequence[Partition]) -> None:
+        """Make the changed partitions due, and forget the retired ones among them."""
         self._due |= changed
         for partition in retired:
             del self._due[partition]

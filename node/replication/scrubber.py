@@ -32,7 +32,10 @@ MIB = 1 << 20
 
 
 class Scrubber(Listener):
-    """Owned by the node, as is the worker. Without an interval it only serves requests of operators."""
+    """The background task that reads the local segments to find damaged bytes.
+
+    Without an interval it only serves requests of operators. The node owns it and its worker.
+    """
 
     def __init__(
         self, replicas: Replicas, clock: Clock, worker: Worker, tasks: Tasks, *, interval_s: float, bytes_per_s: float
@@ -58,7 +61,7 @@ class Scrubber(Listener):
             self._begin()
 
     def on_settings_changed(self) -> None:
-        """A check may be requested."""
+        """Start a check if an operator has requested one through a setting."""
         if any(partition.scrubbing.is_requested for partition in self._replicas.by_id.values()):
             self._wake.set()
             self._begin()
@@ -71,14 +74,14 @@ class Scrubber(Listener):
         self._worker.close()
 
     def left_bytes(self) -> int:
-        """Size of the segments that are due and not checked yet. Callable on any thread."""
+        """Return the size of the segments that are due and not checked yet. Safe to call from any thread."""
         return sum(self.left_bytes_of(partition) for partition in list(self._replicas.by_id.values()))
 
     def left_bytes_of(self, partition: Partition) -> int:
         return partition.scrubbing.left_bytes(self._clock.wall_ms(), interval_ms=self._interval_ms)
 
     def is_irreplaceable(self, partition: Partition) -> bool:
-        """Whether it is damaged and waits for another complete replica."""
+        """Return whether the partition is damaged, and no other complete replica exists to repair it from."""
         return partition in self._irreplaceable
 
     # --- inside
@@ -111,7 +114,7 @@ class Scrubber(Listener):
         return min(self._check_s, REQUESTED_CHECK_S) if is_awaited else usual_s
 
     async def _check(self, partition: Partition) -> None:
-        """All segments of this partition that are due."""
+        """Check all segments of the partition that are due."""
         while not self._over.is_set() and self._may_check(partition):
             try:
                 check = partition.scrubbing.begin(self._clock.wall_ms(), interval_ms=self._interval_ms)
@@ -131,7 +134,7 @@ class Scrubber(Listener):
                 partition.scrubbing.end(check)
 
     def _may_check(self, partition: Partition) -> bool:
-        """A damaged segment without another replica is checked again when there is one."""
+        """Return whether to check the partition now. A damaged one is checked again only when another replica is complete."""
         if partition in self._irreplaceable and self._replicas.repairs.is_replaceable(partition):
             self._irreplaceable.discard(partition)
         return partition not in self._irreplaceable
@@ -142,6 +145,7 @@ class Scrubber(Listener):
             await self._rest(read)
 
     async def _rest(self, read: Read) -> None:
+        """Sleep after a read to keep the rate limit, and longer if the event loop is busy."""
         pause_s = (read.bytes + BATCH_COST_BYTES * read.batches) / self._bytes_per_s
         began = self._clock.now()
         await wait_at_most(self._over, pause_s)
@@ -150,7 +154,10 @@ class Scrubber(Listener):
             await wait_at_most(self._over, min(late_s * LATE_FACTOR, YIELD_S_MAX))
 
     def _on_damaged(self, partition: Partition, check: SegmentCheck, bad: DamagedBatch) -> None:
-        """Only a replica that can be repaired is taken for damaged: the others still serve what is valid."""
+        """Count a damaged batch, and start the replica's repair if another replica is complete.
+
+        Otherwise the replica is not marked as damaged, and continues to serve its valid records.
+        """
         if not partition.scrubbing.is_current(check):
             return
         self.damaged += 1

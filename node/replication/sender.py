@@ -6,6 +6,19 @@ together, as in Nagle's algorithm (RFC 896). They would otherwise wait for the f
 small batches in it. gRPC's flow control limits the rate, and the throttle limits it for followers that are catching up.
 
 If the stream ends, the follower connects again and begins from its present position.
+
+Example: the leader is in epoch 5 and has offsets 0 to 11, of which epoch 4 ends at 10. The follower has offsets 0 to 10, all of
+epoch 4. The ISR is these two nodes, and the high watermark is 10.
+
+    follower (receiver.py)                                 leader (this file)
+    Begin(handle 0, fetch offset 11, last epoch 4)   ->    the logs differ at offset 10
+                                                     <-    Section(handle 0, diverging: epoch 4 ends at 10)
+    truncates its log to end offset 10
+    ends handle 0; Begin(handle 1, fetch offset 10)  ->    creates a `Following` with next offset 10
+    appends 10 and 11                                <-    Section(handle 1, high watermark 10), records 10 and 11
+                                                           appends 12, a small batch: it waits, for 10 ms at most
+    syncs; Acknowledgment(handle 1, flushed 12)      ->    the high watermark rises to 12
+    appends 12                                       <-    Section(handle 1, high watermark 12), record 12
 """
 
 import asyncio
@@ -47,15 +60,15 @@ FRESH_BYTES_MAX = 16 << 20  # of one follower's stream: batches that are sent so
 
 @dataclass(slots=True, eq=False)
 class Following:
-    """One partition that one follower receives."""
+    """The leader's state for sending one partition to one follower, from the follower's Begin until it is dropped."""
 
-    handle: int
+    handle: int  # the follower's number for the partition in the messages of this stream
     partition: Partition
-    leader_epoch: LeaderEpoch
-    next_offset: Offset
+    leader_epoch: LeaderEpoch  # in which the follower began; a new epoch drops this object
+    next_offset: Offset  # the first offset that is not sent yet; never falls
     broker_epoch: BrokerEpoch  # of the follower's registration
     log_start_offset: Offset  # according to the follower's last acknowledgment
-    fresh: FreshBatches
+    fresh: FreshBatches  # unsent batches in memory; if there are any, the first begins at `next_offset`
     watermarks_sent: tuple[int, int] = (-1, -1)  # high watermark and log start
     is_held: bool = False  # by the throttle, until the sender's timer; or until its next records are in memory
     is_paused: bool = False  # by the follower, until it resumes
@@ -63,7 +76,10 @@ class Following:
 
 
 class Senders:
-    """Owned by the leader's side: the senders in which each partition is sent, in the order in which they began."""
+    """An index from each led partition to the senders that replicate it, in the order in which they began.
+
+    `LeaderSide` owns it.
+    """
 
     def __init__(self) -> None:
         self._of: dict[Partition, dict[ReplicaSender, None]] = {}
@@ -90,7 +106,10 @@ class Senders:
 
 
 class ReplicaSender:
-    """Runs on the leader, for one follower's stream. Its tasks receive (`run`), send, and wait for the disk."""
+    """The leader's end of one follower's replication stream: it sends batches and handles acknowledgments.
+
+    Its three tasks receive (`run`), send, and wait for the disk.
+    """
 
     def __init__(
         self,
@@ -113,11 +132,11 @@ class ReplicaSender:
         self.follower = stream.node_id
         self._by_handle: dict[int, Following] = {}
         self._by_partition: dict[Partition, Following] = {}
-        self._due_records: dict[Following, None] = {}
-        self._due_watermarks: dict[Following, None] = {}
-        self._held: dict[Following, None] = {}
+        self._due_records: dict[Following, None] = {}  # have unsent records, and are neither held nor paused
+        self._due_watermarks: dict[Following, None] = {}  # have an unsent high watermark or log start offset
+        self._held: dict[Following, None] = {}  # wait for the throttle, until `_release_timer`
         self._cold: ColdQueue[Following] = ColdQueue(replicas.cold_reads, self._resume)
-        self._unacknowledged: dict[Following, None] = {}  # has not flushed all that was sent
+        self._unacknowledged: dict[Following, None] = {}  # the follower has not acknowledged all that was sent
         self._loop = asyncio.get_running_loop()
         self._records_sent_at = float("-inf")  # by the loop's time
         self._release_timer: asyncio.TimerHandle | None = None
@@ -137,6 +156,7 @@ class ReplicaSender:
                 logger.info("replication stream of node %d ended: %s", self.follower, error)
 
     def end(self) -> None:
+        """Clean up after the stream has ended, and notify its partitions that the follower is lost."""
         self._wakeup.close()
         if self._release_timer is not None:
             self._release_timer.cancel()
@@ -193,6 +213,7 @@ class ReplicaSender:
                 self._queue_records(following)
 
     def _on_begin(self, begin: Begin) -> None:
+        """Compare the follower's position with the leader's log, and start to send the partition or refuse it."""
         try:
             partition = self._find(begin)
             if begin.flushed_offset == DAMAGED:
@@ -252,7 +273,7 @@ class ReplicaSender:
         return self._by_partition[partition].broker_epoch
 
     def is_current(self, partition: Partition) -> bool:
-        """Whether new batches go to the follower as they are appended."""
+        """Return whether the follower receives the partition's new batches as they are appended, without a backlog or pause."""
         following = self._by_partition[partition]
         has_no_backlog = bool(following.fresh) or following.next_offset >= partition.log_end_offset
         return has_no_backlog and not following.is_paused and not following.is_held
@@ -277,7 +298,7 @@ class ReplicaSender:
     # --- changes of the partitions
 
     def queue_batches(self, partition: Partition, appended: Sequence[Appended]) -> None:
-        """Keep these batches in memory until they are sent, and schedule that."""
+        """Schedule newly appended batches for sending, and keep them in memory until then if there is room."""
         following = self._by_partition[partition]
         for batch in appended:
             following.fresh.add(batch, following.next_offset)
@@ -324,6 +345,7 @@ class ReplicaSender:
             await self._stream.close()  # ends the receiver, too
 
     def _has_something_to_send(self) -> bool:
+        """Hold back the partitions that exceed the throttle, and return whether anything else is due for sending."""
         for following in list(self._due_records):
             bucket = self._bucket_for(following)
             if bucket is not None and bucket.room(self._clock.now()) <= 0:
@@ -331,13 +353,14 @@ class ReplicaSender:
         return bool(self._refusals or self._due_records or self._due_watermarks)
 
     def _collecting_s(self) -> float:
-        """How long the due records should wait for more, unless the follower acknowledges the previous ones first."""
+        """Return how many seconds the due records should wait for more, unless an acknowledgment arrives first."""
         if not self._unacknowledged or not self._due_records or self._refusals or not self._is_little_due():
             return 0.0
         is_catching_up = not all(following.fresh for following in self._due_records)
         return 0.0 if is_catching_up else self._records_sent_at + LITTLE_WAITS_S - self._loop.time()
 
     def _is_little_due(self) -> bool:
+        """Return whether the unsent batches in memory are together smaller than LITTLE_BYTES."""
         return FRESH_BYTES_MAX - self._fresh_room.left < LITTLE_BYTES
 
     def _bucket_for(self, following: Following) -> TokenBucket | None:
@@ -346,7 +369,7 @@ class ReplicaSender:
         return self._throttle.bucket_for(following.partition, self.follower, self._clock.now())
 
     def _hold(self, following: Following, bucket: TokenBucket) -> None:
-        """Send the partition's records later: the follower is catching up, and has received as much as the throttle allows."""
+        """Delay the partition's records until the throttle allows more for this follower, which is catching up."""
         del self._due_records[following]
         following.is_held = True
         self._held[following] = None
@@ -452,7 +475,7 @@ def _position(begin: Begin) -> Position:
 
 
 def _next_batches(following: Following, max_bytes: int) -> Batches:
-    """From memory, if the follower has everything that was appended before."""
+    """Return the next batches to send: from memory if the follower has all earlier ones, otherwise from the log."""
     if following.next_offset < following.partition.log.start_offset:
         following.fresh.clear()
     if following.fresh:

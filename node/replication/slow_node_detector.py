@@ -9,6 +9,16 @@ cluster from suspecting its nodes:
   leader waits for three quarters of the time, a replica gets four times as long, and must be late for four times as long.
 - Time does not count while a node accepts many bytes. At full load, all waiting records queue at the slowest node.
 - Thousands of partitions need more evidence. A probation changes all of them, which could overload a busy cluster.
+
+Example: node 1 leads a partition with the ISR 1, 2, 3, which is written in every round of 50 ms. Nodes 1 and 2 sync each sample
+within its round, and node 3 stalls. No node is busy or waits for a CPU. The first sample has `majority_age` 0, so a replica that
+lacks it at age 2 (LATE_ROUNDS) is late.
+
+    round                     1    2    3    4    5    6
+    age of the first sample   0    1    2    3    4    5
+    late rounds of node 3     0    0    1    2    3    4    = PATIENCE_ROUNDS: `Delays.on_round` returns node 3
+
+A round in which node 3 syncs a sample in time, and is late for none, subtracts one from its count.
 """
 
 from collections import deque
@@ -34,6 +44,8 @@ SLOWDOWN_MAX = 20
 
 @dataclass(slots=True)
 class _Sample:
+    """A log end offset of one partition, for which the detector measures how long each replica needs to sync it."""
+
     partition: Partition
     leader_epoch: LeaderEpoch
     offset: Offset
@@ -41,13 +53,16 @@ class _Sample:
     majority_age: int | None = None  # at which a majority of the replicas had synced it
 
     def age_max(self, late_rounds: int) -> int:
-        """A replica that lacks the sample at this age is late. None is late before a majority has it."""
+        """Return the age in rounds at which a replica that lacks the sample is late.
+
+        No replica is late before a majority has it.
+        """
         return max(late_rounds, LATE_FACTOR * self.majority_age) if self.majority_age is not None else self.age + 1
 
 
 @dataclass(slots=True)
 class _Pauses:
-    """No other node notices the pauses of one that leads all partitions with traffic."""
+    """A detector of repeated pauses of this node itself. If it leads all partitions with traffic, no other node notices them."""
 
     calm_rounds: int = CALM_ROUNDS  # since the last pause
     is_repeated: bool = False  # the last round was a pause, soon after another one
@@ -58,21 +73,24 @@ class _Pauses:
 
 
 class Delays:
-    """Owned by one node. `is_on_trial` says whether a replica outside the ISR is to be judged, too."""
+    """The detector of slow nodes on one leader: it counts the rounds in which each replica is late.
+
+    `is_on_trial` says whether a replica outside the ISR is measured, too.
+    """
 
     def __init__(self, node_id: NodeId, *, round_s: float, is_on_trial: Callable[[Partition, NodeId], bool]) -> None:
         self._node_id = node_id
         self._round_s = round_s
         self._is_on_trial = is_on_trial
-        self._samples: list[_Sample] = []
+        self._samples: list[_Sample] = []  # those that a measured replica still lacks, oldest first
         self._rates: deque[dict[NodeId, float]] = deque(maxlen=BUSY_ROUNDS)  # bytes per second in the last rounds
         self._waits: deque[tuple[float, float]] = deque(maxlen=OVERLOAD_ROUNDS)  # of the last rounds: `took_s`, `waited_s`
-        self._late_rounds: dict[NodeId, int] = {}
+        self._late_rounds: dict[NodeId, int] = {}  # +1 for a late round, -1 for a round in time; from 0 to the patience
         self._pauses, self._pauses_with_cpu = _Pauses(), _Pauses()
 
     @property
     def is_at_rest(self) -> bool:
-        """Whether rounds are useless until something is written."""
+        """Whether the detector has nothing to observe, so that rounds can stop until the next write."""
         return not self._samples and not any(self._rates) and self._pauses.calm_rounds >= CALM_ROUNDS
 
     @property
@@ -83,9 +101,9 @@ class Delays:
     def on_round(
         self, written: Iterable[Partition], sent_bytes: Mapping[NodeId, int], *, took_s: float, waited_s: float, led_count: int
     ) -> dict[NodeId, Evidence]:
-        """Returns the nodes that are slow and were late in this round.
+        """Sample the `written` partitions, and return the evidence for each node that is slow and was late in this round.
 
-        In this round, this node has sent `sent_bytes` to each follower, and has waited for a CPU for `waited_s`.
+        The round took `took_s`. In it, this node has sent `sent_bytes` to each follower, and has waited for a CPU for `waited_s`.
         """
         self._samples += [_Sample(partition, partition.leader_epoch, partition.log_end_offset) for partition in written]
         self._rates.append({node_id: size / took_s for node_id, size in sent_bytes.items()})
@@ -109,19 +127,25 @@ class Delays:
         return slow
 
     def _slowdown(self, rounds: int) -> float:
-        """The factor by which waits for a CPU have slowed this node down in the last rounds. It is 1 if there were none."""
+        """Return the factor by which waits for a CPU have slowed this node down in the last rounds; 1 if there were none."""
         took_s, waited_s = (sum(times, 0.0) for times in zip(*list(self._waits)[-rounds:], strict=True))
         return float(took_s / max(took_s - waited_s, took_s / SLOWDOWN_MAX))
 
     def _busy_nodes(self) -> set[NodeId]:
-        """This node is busy if a follower is: it writes at least as much."""
+        """Return the nodes that accept so many bytes that their delays do not count.
+
+        This node is busy if a follower is, because it writes at least as much.
+        """
         followers = {node_id for rates in self._rates for node_id in rates}
         least = BUSY_ROUNDS * BUSY_BYTES_PER_S
         busy = {node_id for node_id in followers if sum(rates.get(node_id, 0) for rates in self._rates) >= least}
         return busy | {self._node_id} if busy else busy
 
     def _examine(self, busy: set[NodeId], *, late_rounds: int) -> tuple[dict[NodeId, Evidence], set[NodeId]]:
-        """The nodes that are late, by their oldest sample, and those that have synced a sample before it could be late."""
+        """Age the samples by one round, and return the late nodes and the nodes that have synced a sample in time.
+
+        The evidence for a late node comes from its oldest sample.
+        """
         late: dict[NodeId, Evidence] = {}
         in_time: set[NodeId] = set()
         awaited: dict[tuple[Partition, int], _Sample] = {}  # of samples that do not age, the newest is enough

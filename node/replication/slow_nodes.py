@@ -35,7 +35,10 @@ REPORT_INTERVAL_S = 0.25
 
 
 class SlowNodes(Listener):
-    """Owned by the node. Its task runs rounds only while records are written or awaited."""
+    """The task that runs the slow-node detector on this leader, and reports its findings to the controller.
+
+    It runs rounds only while records are written or awaited. The node owns it.
+    """
 
     def __init__(
         self,
@@ -51,7 +54,7 @@ class SlowNodes(Listener):
         delay_max_s: float,
         avoid: Callable[[NodeId], Awaitable[None]],
     ) -> None:
-        """`avoid` ends what else this node needs from a slow one."""
+        """Create the detector. `avoid` is called with a slow node, so that this node stops depending on it for metadata."""
         self._avoid = avoid
         self._leader_side = leader_side
         self._cluster = cluster
@@ -93,7 +96,10 @@ class SlowNodes(Listener):
                 self._tasks.spawn(self._report(node_id, evidence, lacks_cpu=lacks_cpu), f"report slow node {node_id}")
 
     def _is_on_trial(self, partition: Partition, node_id: NodeId) -> bool:
-        """A node on probation must show that it is fast again. Partitions that it is still copying prove nothing."""
+        """Return whether to measure a replica outside the ISR: its node is on probation, and it has caught up.
+
+        Such a node must show that it is fast again, and partitions that it is still copying prove nothing.
+        """
         return self._cluster.image.is_on_probation(node_id) and self._leader_side.is_current(partition, node_id)
 
     async def _report(self, node_id: NodeId, evidence: Evidence, *, lacks_cpu: bool) -> None:

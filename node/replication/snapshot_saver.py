@@ -18,7 +18,7 @@ AT_ONCE_MAX = 50  # partitions, some 50 us each: others are served in between
 
 
 class DerivedSaver:
-    """Owned by the node's replicas."""
+    """The task that saves the index and producer state of each partition a few seconds after a write. `Effects` owns it."""
 
     def __init__(self, tasks: Tasks) -> None:
         self._tasks = tasks
@@ -26,14 +26,14 @@ class DerivedSaver:
         self._task: asyncio.Task[None] | None = None
 
     def mark(self, partition: Partition) -> None:
-        """Something was written, and flushed."""
+        """Schedule a save of the partition's derived data after a flush, unless one is scheduled already."""
         if partition not in self._due:
             self._due[partition] = asyncio.get_running_loop().time() + SAVED_AFTER_S
             if self._task is None:
                 self._task = self._tasks.spawn(self._run(), "save what is derived from logs")
 
     def forget(self, partition: Partition) -> None:
-        """The partition is being closed or deleted."""
+        """Cancel the scheduled save of a partition that is being closed or deleted."""
         self._due.pop(partition, None)
 
     async def close(self) -> None:

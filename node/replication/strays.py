@@ -18,7 +18,7 @@ REASONS = "reasons.json"
 
 
 def reason_of(image: Image | None, topic_id: UUID, partition: int) -> str:
-    """Why a partition is not assigned to this node, which has the newest image."""
+    """Return a text that says why a partition is not assigned to this node. `image` must be the newest one."""
     name = image.topic_names.get(topic_id) if image is not None else None
     state = image.partition(name, partition) if image is not None and name is not None else None
     if state is None:
@@ -27,7 +27,7 @@ def reason_of(image: Image | None, topic_id: UUID, partition: int) -> str:
 
 
 def note_reasons(disk: Disk, reasons: Mapping[str, str], wall_ms: int) -> None:
-    """Add the reasons of these directories, and forget those of directories that have been deleted."""
+    """Record in `stray/reasons.json` why these directories are set aside, and drop the entries of deleted directories."""
     path, present = f"{STRAYS_DIRECTORY}/{REASONS}", disk.list(STRAYS_DIRECTORY)
     known = parse_reasons(disk.read_file(path)) if REASONS in present else {}
     kept = {name: entry for name, entry in known.items() if name in present}
@@ -36,7 +36,7 @@ def note_reasons(disk: Disk, reasons: Mapping[str, str], wall_ms: int) -> None:
 
 
 def parse_reasons(content: bytes) -> dict[str, dict[str, Any]]:
-    """Nothing if the file is damaged: the logs themselves do not need it."""
+    """Parse `reasons.json` into an entry for each directory. A damaged file gives no entries, because the logs do not need it."""
     with suppress(ValueError):
         found = json.loads(content)
         if isinstance(found, dict):
@@ -45,5 +45,5 @@ def parse_reasons(content: bytes) -> dict[str, dict[str, Any]]:
 
 
 def without_reasons(names: Collection[str]) -> list[str]:
-    """The logs, of all names under `stray/`."""
+    """Return the log directories among the names under `stray/`: all names but `reasons.json`."""
     return [name for name in names if name != REASONS]

@@ -1,10 +1,10 @@
-"""How fast replicas that are not in sync may catch up, so that moved partitions leave room for the others (KIP-73).
+"""Limits how fast replicas that are not in sync catch up, so that moved partitions leave room for the others (KIP-73).
 
     broker    leader.replication.throttled.rate        follower.replication.throttled.rate          bytes a second, all together
     topic     leader.replication.throttled.replicas    follower.replication.throttled.replicas      *, or partition:broker pairs
 
 The leader holds back what it may not send; the follower requests a pause when it has taken more than it may. A follower in the
-ISR is never held back, for commits wait for it, and what it takes is not counted. A rate below that of the producers
+ISR is never held back, because commits wait for it, and its bytes are not counted. A rate below that of the producers
 never lets a copy catch up.
 """
 
@@ -21,12 +21,12 @@ from quorumlog.wire.ids import NodeId
 from .replicas import Replicas
 
 BURST_S = 0.2  # what was not used is saved for so long
-PORTION_S = 0.05  # of sending at full rate: less is waited for, lest many tiny messages go
+PORTION_S = 0.05  # wait until the bytes of so many seconds may be sent, to avoid many tiny messages
 CHECK_S = 1.0  # longest wait before a changed setting shows
 
 
 class TokenBucket:
-    """Bytes that may go. A batch goes whole, so it may leave a debt, which is paid before the next."""
+    """A rate limiter for bytes. A batch is sent whole, so it may leave a debt, which is paid before the next batch."""
 
     def __init__(self, rate: int, now: float) -> None:
         self.rate = rate  # bytes a second
@@ -34,7 +34,7 @@ class TokenBucket:
         self._filled_at = now
 
     def room(self, now: float) -> int:
-        """What may go now; nothing or less while there is a debt."""
+        """Return the number of bytes that may be sent now; zero or less while there is a debt."""
         self._level = min(self.rate * BURST_S, self._level + self.rate * (now - self._filled_at))
         self._filled_at = now
         return int(self._level)
@@ -43,13 +43,16 @@ class TokenBucket:
         self._level -= size
 
     def wait_s(self, now: float) -> float:
-        """Until a portion may go."""
+        """Return the seconds until the next portion of bytes may be sent, at most CHECK_S."""
         missing = max(1.0, self.rate * PORTION_S) - self.room(now)
         return CHECK_S if missing > self.rate * CHECK_S else max(0.0, missing / self.rate)
 
 
 class Throttle:
-    """One side of replication on one node. Owned by that side, which calls it before each portion."""
+    """The rate limit for replicas that catch up, on the leader's or the follower's side of one node.
+
+    That side owns it, and calls it before each portion.
+    """
 
     def __init__(self, side: Literal["leader", "follower"], replicas: Replicas) -> None:
         self._rate_name = f"{side}.replication.throttled.rate"
@@ -59,7 +62,7 @@ class Throttle:
         self._bucket: TokenBucket | None = None  # None while there is no limit
 
     def bucket_for(self, partition: Partition, follower: NodeId, now: float) -> TokenBucket | None:
-        """What the copying of this partition to this follower is counted in; None if nothing limits it."""
+        """Return the token bucket that limits the copying of this partition to this follower, or None if there is no limit."""
         image = self._replicas.image
         if image is None or follower in partition.replica.isr:
             return None
@@ -69,6 +72,7 @@ class Throttle:
         return self._bucket
 
     def _learn(self, image: Image, now: float) -> None:
+        """Read the throttled rate from the broker's settings if they have changed, and replace the bucket if necessary."""
         if image.broker_configs is self._seen:
             return
         self._seen = image.broker_configs

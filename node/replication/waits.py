@@ -15,19 +15,19 @@ Waiter = tuple[int, asyncio.Future[None]]
 
 
 class OffsetWaits:
-    """Waits until a partition's high watermark, or its flushed offset, reaches an offset."""
+    """The requests that wait until a partition's high watermark, or its flushed offset, reaches an offset."""
 
     def __init__(self) -> None:
         self._waiters: defaultdict[TopicPartition, deque[Waiter]] = defaultdict(deque)
 
     def reached(self, tp: TopicPartition, offset: Offset) -> asyncio.Future[None]:
-        """A future that is done when `offset` is reached, or fails with the ClusterError that ends the wait."""
+        """Return a future that is done when `offset` is reached, or fails with the ClusterError that ends the wait."""
         future: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         self._waiters[tp].append((offset, future))
         return future
 
     def release(self, tp: TopicPartition, mark: int) -> None:
-        """The offset rose to `mark`: end the waits for it and for lower ones."""
+        """Complete the partition's waits for offsets up to and including `mark`."""
         waiters = self._waiters.get(tp)
         while waiters and waiters[0][0] <= mark:
             future = waiters.popleft()[1]

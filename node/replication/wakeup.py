@@ -1,4 +1,4 @@
-"""What a task waits for between two messages or two syncs: more work, or a deadline that is rarely reached."""
+"""A cheap signal on which a task waits between two messages or syncs: for more work, or for a deadline that is rarely reached."""
 
 import asyncio
 
@@ -19,7 +19,7 @@ class Wakeup:
         self._timer: asyncio.TimerHandle | None = None
 
     async def wait(self) -> None:
-        """Return when it is set; at once if it was set since the last wait."""
+        """Wait until the signal is set. Return at once if it was set since the last wait."""
         try:
             await self._woken
         finally:
@@ -30,7 +30,7 @@ class Wakeup:
             self._woken.set_result(None)
 
     def set_within(self, wait_s: float) -> None:
-        """Set it after so many seconds, unless there is an earlier deadline."""
+        """Set the signal after `wait_s` seconds, unless there is an earlier deadline."""
         deadline = self._loop.time() + wait_s
         if deadline < self._deadline:
             self._deadline = deadline

@@ -1,4 +1,4 @@
-"""The slow work for the journal, in a thread of its own, so that no flush round waits for it.
+"""Does the slow work for the journal in a thread of its own, so that no flush round waits for it.
 
 It creates the file when the first small batch comes, syncs the segments to free its blocks, and removes it at a clean stop or
 when the cluster's level is lowered.
@@ -29,7 +29,10 @@ SHARE_OF_SPACE = 8  # it takes at most an eighth of the space that records could
 
 
 class WriteBack:
-    """Owned by the node, and owns the worker. `round_over` waits for the running flush round."""
+    """The task that maintains the node's journal file: it creates it, syncs segments to free its blocks, and removes it.
+
+    `round_over` waits for the running flush round. The node owns this object, which owns the worker.
+    """
 
     def __init__(
         self,
@@ -57,7 +60,7 @@ class WriteBack:
         self._want(is_wanted=self._ring_size > 0 and image.level >= JOURNAL and not self._is_closing)
 
     async def close(self) -> None:
-        """Later rounds sync the segments themselves."""
+        """Sync the journaled segments and remove the journal. Later flush rounds sync the segments themselves."""
         self._is_closing = True
         self._want(is_wanted=False)
         if self._task is not None:
@@ -71,6 +74,7 @@ class WriteBack:
             self._wakeup.set()
 
     def _on_due(self, within_s: float) -> None:
+        """Schedule a write-back within `within_s`, or start to create the journal if there is none and the disk has room."""
         if self._task is not None:
             self._wakeup.set_within(within_s)
             return
@@ -79,7 +83,10 @@ class WriteBack:
             self._task = self._tasks.spawn(self._run(), "write-back")
 
     async def _run(self) -> None:
-        """The life of one file. If it fails, the node stops, and the next start replays the file."""
+        """Create a journal file, maintain it while it is wanted, and remove it.
+
+        If this fails after the creation, the node stops, and the next start replays the file.
+        """
         try:
             await self._worker.run(partial(create_journal, self._disk, self._store, self._ring_size))
         except NotCreated as error:
@@ -91,7 +98,7 @@ class WriteBack:
         self._task = None
 
     async def _keep_room(self) -> None:
-        """Until the journal is no longer wanted, and empty."""
+        """Free the journal's blocks by write-backs as long as the journal is wanted, and then empty it."""
         journal, now = self._journal, asyncio.get_running_loop().time
         journal.open()
         while journal.is_wanted:
