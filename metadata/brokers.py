@@ -1,4 +1,4 @@
-"""Brokers come, show that they live, are fenced, come again, and go."""
+"""The controller's decisions about brokers: registration, heartbeats, fencing, the cluster's level, and producer ids."""
 
 from collections.abc import Callable
 
@@ -34,7 +34,7 @@ from .sessions import Sessions
 
 
 def register(draft: Draft, sessions: Sessions, request: RegisterBroker, now: float) -> RegisterBrokerReply:
-    """A process starts. It stays fenced until it has caught up with the metadata log.
+    """Register a broker process that has started. It stays fenced until it has caught up with the metadata log.
 
     Raises DUPLICATE_BROKER_REGISTRATION, and UNSUPPORTED_VERSION if the node does not support the cluster's level.
     """
@@ -63,15 +63,19 @@ def register(draft: Draft, sessions: Sessions, request: RegisterBroker, now: flo
     if draft.image.next_broker_epoch == FIRST_BROKER_EPOCH and min(SUPPORTED.most, levels.most) > draft.image.level:
         draft.add(LevelRecord(min(SUPPORTED.most, levels.most)))  # a new cluster uses the newest formats
     _write_down_min_isr(draft)
-    # The same disk under a new incarnation: its storage lock says that the old process is gone, and what it flushed is there.
-    # Any other disk, also that of a broker of which nothing is known, may hold nothing of what its replicas promised.
+    # Same disk, new incarnation: the storage lock proves that the old process is gone, and its flushed records are there.
+    # Any other disk, including that of an unknown broker, may lack all records that its replicas have acknowledged.
     return _replace_process(draft, sessions, request, elections.release if has_its_disk else elections.release_disk)
 
 
 def _replace_process(
     draft: Draft, sessions: Sessions, request: RegisterBroker, release: Callable[[Draft, NodeId], None]
 ) -> RegisterBrokerReply:
-    """The registration is logged only with the last part of `release`: a node that sees it takes the roles that the image has."""
+    """Take the previous process of a broker out of its partitions with `release`, and register the new process.
+
+    If `release` needs several decisions, the reply is NOT_YET and the broker repeats its request. The registration is logged only
+    with the last part, because a node that sees its registration takes the roles that the image gives it.
+    """
     epoch, whole = draft.image.next_broker_epoch, Draft(draft.image, draft.config)
     whole.add(_registration(request, epoch, host=request.host if draft.image.level >= HOSTS else None))
     release(whole, request.node_id)
@@ -100,9 +104,10 @@ def _registration(request: RegisterBroker, epoch: BrokerEpoch, host: str | None)
 
 
 def _write_down_min_isr(draft: Draft) -> None:
-    """Controller and leaders must agree on the least ISR, also when nodes' static configurations differ (KIP-966).
+    """Record this controller's static `min.insync.replicas` as the cluster's default, unless there is one already.
 
-    So the first controller's static value becomes the cluster's, before there is any broker to hold a partition.
+    The controller and the leaders must agree on the value, even if the nodes' static configurations differ (KIP-966). So it is
+    recorded before there is any broker that could hold a partition.
     """
     if MIN_INSYNC_REPLICAS not in draft.image.broker_configs.get(CLUSTER_DEFAULT, {}):
         value = draft.config.broker_defaults.get(MIN_INSYNC_REPLICAS, TOPIC_SETTINGS[MIN_INSYNC_REPLICAS].default)
@@ -110,7 +115,10 @@ def _write_down_min_isr(draft: Draft) -> None:
 
 
 def heartbeat(draft: Draft, sessions: Sessions, request: BrokerHeartbeat, now: float) -> BrokerHeartbeatReply:
-    """A broker lives. Raises BROKER_ID_NOT_REGISTERED or STALE_BROKER_EPOCH."""
+    """Renew a broker's session. Unfence the broker once it has caught up, or begin its shutdown if it requests that.
+
+    Raises BROKER_ID_NOT_REGISTERED or STALE_BROKER_EPOCH.
+    """
     broker = draft.registered(request.node_id, request.broker_epoch)
     sessions.note_levels(request.node_id, request.levels)
     if request.want_shutdown and not broker.in_shutdown:
@@ -127,16 +135,20 @@ def heartbeat(draft: Draft, sessions: Sessions, request: BrokerHeartbeat, now: f
 
 
 def _change(draft: Draft, broker: Broker, *, fenced: bool, in_shutdown: bool, host: str | None = None) -> None:
+    """Add a record that sets whether the broker is fenced and whether it is shutting down. `host` None keeps its host."""
     draft.add(BrokerChange(broker.node_id, broker.broker_epoch, fenced=fenced, in_shutdown=in_shutdown, host=host))
 
 
 def _is_needed(draft: Draft, node_id: NodeId) -> bool:
-    """Whether the broker leads a partition, or another leader waits for it."""
+    """Return whether the broker is in the ISR of a partition that has a leader: it leads, or the leader waits for it."""
     return any(node_id in state.isr and state.leader != NO_LEADER for _, state in draft.partitions())
 
 
 def fence(draft: Draft, sessions: Sessions, node_id: NodeId) -> None:
-    """The broker is silent or gone: others lead what it led. Nothing happens to one that is fenced already."""
+    """End the session of a silent or stopped broker, fence it, and elect other leaders for its partitions.
+
+    A broker that is already fenced causes no records.
+    """
     sessions.end(node_id)
     broker = draft.image.brokers.get(node_id)
     if broker is not None and not broker.fenced:
@@ -145,7 +157,7 @@ def fence(draft: Draft, sessions: Sessions, node_id: NodeId) -> None:
 
 
 def unregister(draft: Draft, sessions: Sessions, request: UnregisterBroker) -> Done:
-    """Forget a broker. Raises BROKER_ID_NOT_REGISTERED."""
+    """Fence a broker and remove it from the cluster. Raises BROKER_ID_NOT_REGISTERED."""
     broker = draft.image.brokers.get(request.node_id)
     if broker is None:
         raise ClusterError(ErrorCode.broker_id_not_registered, f"broker {request.node_id} is not registered")
@@ -157,7 +169,7 @@ def unregister(draft: Draft, sessions: Sessions, request: UnregisterBroker) -> D
 
 
 def update_level(draft: Draft, sessions: Sessions, request: UpdateLevel) -> Done:
-    """Let the nodes use the formats of another level. Raises INVALID_UPDATE_VERSION, as Kafka does (KIP-778)."""
+    """Raise or lower the cluster's format level. Raises INVALID_UPDATE_VERSION, as Kafka does (KIP-778)."""
     held, wanted = draft.image.level, request.level
     if (reason := _why_not(draft, sessions, request)) is not None:
         raise ClusterError(ErrorCode.invalid_update_version, f"{FEATURE} stays at level {held}: {reason}")
@@ -170,6 +182,7 @@ def update_level(draft: Draft, sessions: Sessions, request: UpdateLevel) -> Done
 
 
 def _why_not(draft: Draft, sessions: Sessions, request: UpdateLevel) -> str | None:
+    """Return the reason to refuse the requested change of the cluster's level, or None if it is allowed."""
     held, wanted = draft.image.level, request.level
     is_upgrade = request.direction is Direction.UPGRADE
     if wanted not in SUPPORTED:
@@ -201,7 +214,7 @@ def _why_not(draft: Draft, sessions: Sessions, request: UpdateLevel) -> str | No
 
 
 def allocate_producer_ids(draft: Draft, request: AllocateProducerIds) -> AllocateProducerIdsReply:
-    """A block of ids that no other broker has. Raises BROKER_ID_NOT_REGISTERED or STALE_BROKER_EPOCH."""
+    """Give a broker the next unused block of producer ids. Raises BROKER_ID_NOT_REGISTERED or STALE_BROKER_EPOCH."""
     draft.registered(request.node_id, request.broker_epoch)
     first = draft.image.next_producer_id
     draft.add(ProducerIds(first + PRODUCER_ID_BLOCK, request.node_id))

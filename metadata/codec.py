@@ -1,4 +1,4 @@
-"""Records, snapshots, requests and replies as bytes (proto/metadata.proto, proto/controller.proto)."""
+"""Serializes metadata records and the controller's requests and replies (proto/metadata.proto, proto/controller.proto)."""
 
 from collections.abc import Iterable
 from typing import Any
@@ -15,12 +15,12 @@ REPLY = ChoiceForm(Reply, controller_pb2.ControllerReply)
 
 
 def encode_records(records: Iterable[Record], *, time_ms: int = 0) -> bytes:
-    """One batch: a command for the metadata log. `time_ms` is the wall time of the decision; 0: not known."""
+    """Serialize records as one command of the metadata log. `time_ms` is the wall time of the decision, 0 if unknown."""
     return metadata_pb2.Batch(records=record_messages(records), time_ms=time_ms).SerializeToString(deterministic=True)
 
 
 def decode_batch(data: bytes) -> tuple[tuple[Record, ...], int]:
-    """The records, and the time of the decision. Raises CorruptRecord."""
+    """Parse a command of the metadata log into its records and the time of the decision in ms. Raises CorruptRecord."""
     try:
         batch = parse(metadata_pb2.Batch, data)
         return records_of(batch.records), batch.time_ms
@@ -29,12 +29,12 @@ def decode_batch(data: bytes) -> tuple[tuple[Record, ...], int]:
 
 
 def record_messages(records: Iterable[Record]) -> list[dict[str, Any]]:
-    """For the constructor of the message that has them."""
+    """Convert records to dictionaries of Protobuf fields, which the constructor of a batch or snapshot accepts."""
     return [RECORD.to_fields(record) for record in records]
 
 
 def records_of(messages: Iterable[metadata_pb2.Record]) -> tuple[Record, ...]:
-    """Raises ValueError."""
+    """Convert Protobuf messages to metadata records. Raises ValueError."""
     return tuple(RECORD.from_message(message) for message in messages)
 
 
@@ -43,7 +43,7 @@ def encode_request(request: Request) -> bytes:
 
 
 def decode_request(data: bytes) -> Request:
-    """Raises CorruptRecord for anything but a request that this version knows."""
+    """Parse a request to the controller. Raises CorruptRecord for anything but a request that this version knows."""
     return _decoded(REQUEST, data)  # type: ignore[no-any-return]
 
 
@@ -52,7 +52,7 @@ def encode_reply(reply: Reply) -> bytes:
 
 
 def decode_reply(data: bytes) -> Reply:
-    """Raises CorruptRecord."""
+    """Parse a reply of the controller. Raises CorruptRecord."""
     return _decoded(REPLY, data)  # type: ignore[no-any-return]
 
 

@@ -1,9 +1,9 @@
-"""The active controller's mind: requests and time go in, decisions come out. No I/O, no clock, no chance of its own.
+"""The logic of the active controller: it turns requests and time into decisions. It has no I/O, clock or randomness.
 
     decide(request) -> Draft(image) -> brokers | topics | configs | isr | elections | reassignment -> Decision(records, reply)
 
 A controller lives while its node leads the quorum. It decides on a speculative image, which holds all that it decided itself and
-which may not be committed yet; where a commit is in doubt it is dropped, and a new one starts from the committed image.
+which may not be committed yet. If a proposal fails, the controller is dropped, and a new one starts from the committed image.
 """
 
 from collections.abc import Callable
@@ -57,10 +57,13 @@ __all__ = ["Controller", "ControllerConfig", "Decision"]
 
 
 class Controller:
-    """`now` is in seconds and never falls. Every unfenced broker begins with a full session timeout."""
+    """The decision logic of the active controller, which turns requests and timeouts into metadata records and replies.
+
+    `now` is in seconds and never decreases. Every unfenced broker begins with a full session timeout.
+    """
 
     def __init__(self, image: Image, *, now: float, config: ControllerConfig, new_uuid: Callable[[], UUID]) -> None:
-        self.image = image
+        self.image = image  # includes all decisions so far, committed or not
         self._config = config
         self._new_uuid = new_uuid
         self._sessions = Sessions(
@@ -68,7 +71,7 @@ class Controller:
         )
         self._sweep = Sweep()
         self._sweep.begin(Draft(image, config))  # the last controller may have left a failover incomplete
-        self._sweep_at = now
+        self._sweep_at = now  # each `_at` is the time at which `tick` next runs that job, or NEVER
         self._evacuate_at = now  # continue what the last controller has begun
         self._probations = Probations(image, now)
         self._exclude_at = now
@@ -77,7 +80,10 @@ class Controller:
         self._rebalance_at = now + config.leader_rebalance_interval_s if config.leader_rebalance_interval_s else NEVER
 
     def decide(self, request: Request, now: float, known: Known | None = None) -> Decision:
-        """Answer a request. Raises ClusterError to refuse it as a whole, and StateNeeded. Nothing has changed then."""
+        """Decide on a request, and return the records to log and the reply.
+
+        Raises ClusterError to refuse the request as a whole, and StateNeeded. The image is unchanged in both cases.
+        """
         self._sessions.wake(now)
         draft = Draft(self.image, self._config, known)
         reply = self._answer(draft, request, now)
@@ -93,14 +99,20 @@ class Controller:
         return self._take(draft, reply)
 
     def on_process_gone(self, node_id: NodeId, now: float) -> Decision:
-        """The broker's connection dropped and its port refuses another: the process is dead, fence it without waiting."""
+        """Fence a broker whose process is dead, without waiting for its session timeout.
+
+        Call it when the broker's connection has dropped and its port refuses a new one.
+        """
         self._sessions.wake(now)
         draft = Draft(self.image, self._config)
         brokers.fence(draft, self._sessions, node_id)
         return self._take(draft, Done())
 
     def continue_sweep(self) -> Decision:
-        """The next part of a large change; no records if nothing is left. Call it when the part before is committed."""
+        """Decide the next part of a change that is too large for one decision, such as a failover.
+
+        Call it when the previous part is committed. The decision has no records if nothing is left.
+        """
         draft = Draft(self.image, self._config)
         self._sweep.decide_part(draft)
         if self._probations.has_more_to_exclude and not draft.records:
@@ -108,7 +120,10 @@ class Controller:
         return self._take(draft, Done())
 
     def tick(self, now: float) -> Decision:
-        """What time alone decides; call at `next_deadline`."""
+        """Run the jobs that are due: fence silent brokers, end probations, move leaders and replicas.
+
+        Call it at `next_deadline`.
+        """
         self._sessions.wake(now)
         draft = Draft(self.image, self._config)
         for node_id in self._sessions.expired(now):
@@ -132,12 +147,15 @@ class Controller:
         return self._take(draft, Done())
 
     def _evacuate(self, draft: Draft) -> float:
-        """Returns the time until the next search for replicas to move."""
+        """Start moves away from decommissioned nodes, and return the seconds until the next search for such moves."""
         is_busy = evacuation.evacuate(draft, self._config.evacuation_moves_max)
         return self._pause(is_busy if decommissioned_nodes(draft.image) else None)
 
     def _pause(self, is_busy: bool | None) -> float:
-        """Until the next search for replicas to move, while some are moving or none is. None: there is nothing to search for."""
+        """Return the seconds to wait before the next search for replicas to move or to exclude from ISRs.
+
+        The wait is short if `is_busy` is True, long if it is False, and endless if it is None (nothing to search for).
+        """
         if is_busy is None:
             return NEVER
         # A search takes some 10 us per partition of the cluster: in a large one it must not occupy the controller.
@@ -145,17 +163,19 @@ class Controller:
         return (self._config.moves_pause_s if is_busy else self._config.moves_idle_s) * (1 + partitions / 10_000)
 
     def next_deadline(self) -> float:
-        """When `tick` has something to do, unless a request comes first."""
+        """Return the time at which `tick` must be called next. A request can change it."""
         searches = self._sweep_at, self._exclude_at, self._rebalance_at, self._evacuate_at, self._balance_at
         return min(self._sessions.next_deadline(), self._probations.next_deadline(self.image), *searches)
 
     def _take(self, draft: Draft, reply: Reply) -> Decision:
+        """Adopt the draft's image, start a sweep if the draft has left elections undone, and return its decision."""
         self.image = draft.image
         if draft.is_partial:
             self._sweep.begin(draft)
         return Decision(tuple(draft.records), reply)
 
     def _answer(self, draft: Draft, request: Request, now: float) -> Reply:
+        """Dispatch a request to the function that decides on it."""
         match request:
             case RegisterBroker():
                 return brokers.register(draft, self._sessions, request, now)

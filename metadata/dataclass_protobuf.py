@@ -1,11 +1,11 @@
-"""Dataclasses and values as protobuf messages of the same name and fields, worked out once from the type hints.
+"""Converts dataclasses and values to and from Protobuf messages of the same name and fields, guided by their type hints.
 
     int, str, ...      scalar                     UUID               bytes (16)
     Enum               its value                  dataclass          message of that name
     tuple[X, ...]      repeated X                 tuple[...] | None  message with `repeated X items`, absent for None
     X | None           optional X                 (also for a tuple within a tuple)
 
-A dataclass and its message whose fields differ are refused at import.
+If the fields of a dataclass and its message differ, an assertion fails at import.
 """
 
 import types
@@ -28,20 +28,25 @@ M = TypeVar("M", bound=Message)
 
 
 class ValueForm(Value, frozen=True):
-    """How one value goes into a message field and comes out. `decode` raises ValueError."""
+    """A pair of functions that convert one value to a Protobuf field and back. `decode` raises ValueError."""
 
     encode: Callable[[Any], Any]
     decode: Callable[[Any], Any]
 
 
 class FieldForm(Value, frozen=True):
+    """The name of one dataclass field, its Protobuf conversion, and its default."""
+
     name: str
     form: ValueForm
     if_absent: Any  # its value if a message does not have it, or REQUIRED
 
 
 class MessageForm:
-    """How one dataclass is written as a message. Absent fields cost nothing: a decision can have thousands of sparse records."""
+    """A converter between one dataclass and its Protobuf message.
+
+    Absent fields cost nothing, because a decision can have thousands of sparse records.
+    """
 
     def __init__(self, kind: type, message: type[Message]) -> None:
         hints = get_type_hints(kind)
@@ -54,7 +59,10 @@ class MessageForm:
         self._decoders = {descriptors[field.name]: (place, field.form.decode) for place, field in enumerate(self._fields)}
 
     def to_fields(self, value: Any) -> dict[str, Any]:
-        """For the constructor of the outer message, which would copy a message."""
+        """Convert a dataclass instance to a dictionary of Protobuf fields.
+
+        The constructor of the outer message accepts a dictionary, whereas it would copy a message.
+        """
         return {
             field.name: held if field.form.encode is _same else field.form.encode(held)
             for field in self._fields
@@ -62,7 +70,7 @@ class MessageForm:
         }
 
     def from_message(self, message: Message) -> Any:
-        """Raises ValueError for a missing part or a value of the wrong kind."""
+        """Convert a Protobuf message to the dataclass. Raises ValueError for a missing field or an invalid value."""
         values = self._if_absent.copy()
         for descriptor, held in message.ListFields():
             place, decode = self._decoders[descriptor]
@@ -74,7 +82,10 @@ class MessageForm:
 
 
 class ChoiceForm:
-    """A union of dataclasses as a message with `oneof kind`; each arm has the name of its dataclass as message type."""
+    """A converter between a union of dataclasses and a Protobuf message with `oneof kind`.
+
+    The message type of each arm has the name of its dataclass.
+    """
 
     def __init__(self, union: Any, message: type[Message]) -> None:
         arms: dict[str, Descriptor] = {_message_name(field): field for field in message.DESCRIPTOR.oneofs_by_name["kind"].fields}
@@ -89,7 +100,7 @@ class ChoiceForm:
         return {arm: form.to_fields(value)}
 
     def from_message(self, message: Message) -> Any:
-        """Raises ValueError, also for an arm that this version does not know."""
+        """Convert the arm that is set to its dataclass. Raises ValueError, also for an arm that this version does not know."""
         arm = message.WhichOneof("kind")
         if arm is None:
             raise ValueError(f"{message.DESCRIPTOR.name} of a kind that is unknown here")
@@ -99,12 +110,12 @@ class ChoiceForm:
         return self._message(**self.to_fields(value)).SerializeToString(deterministic=True)
 
     def decode(self, data: bytes) -> Any:
-        """Raises ValueError."""
+        """Parse bytes into one of the union's dataclasses. Raises ValueError."""
         return self.from_message(parse(self._message, data))
 
 
 def parse(message: type[M], data: bytes) -> M:
-    """Raises ValueError for bytes that are no such message."""
+    """Parse bytes as a Protobuf message of the given type. Raises ValueError if they are not valid."""
     try:
         return message.FromString(data)
     except DecodeError as error:
@@ -147,6 +158,7 @@ def _repeated_form(element: Any, descriptor: Descriptor) -> ValueForm:
 
 
 def _wrapped_form(element: Any, descriptor: Descriptor) -> ValueForm:
+    """Return the conversion of a tuple that is wrapped in a message with the single field `repeated items`."""
     items = _repeated_form(element, descriptor.message_type.fields_by_name["items"])
     return ValueForm(lambda values: {"items": items.encode(values)}, lambda message: items.decode(message.items))
 

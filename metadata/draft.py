@@ -1,4 +1,4 @@
-"""A decision in the making: the image as it would be, and the records that make it so."""
+"""An unfinished decision of the controller: the records so far, and the image that results from them."""
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -22,6 +22,8 @@ T = TypeVar("T")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ControllerConfig:
+    """The timeouts and limits of the controller, from the static configuration of its node."""
+
     session_timeout_s: float = 2.0  # a broker that is silent for longer is fenced
     leader_rebalance_interval_s: float = 300.0  # between two rounds of moving leadership to preferred replicas; 0 is never
     leader_moves_max: int = 100  # in one round
@@ -36,33 +38,43 @@ class ControllerConfig:
 
 
 class Decision(Value, frozen=True):
-    """`reply` may leave once `records`, and all records of earlier decisions, are committed."""
+    """The result of one step of the controller: records for the metadata log, and the reply to the request.
+
+    The reply may be sent once these records, and all records of earlier decisions, are committed.
+    """
 
     records: tuple[Record, ...]
     reply: Reply
 
 
 class Draft:
-    """Lives for one decision. The controller takes over its image and records at the end, or drops it."""
+    """A working copy of the image that collects the records of one decision.
+
+    At the end the controller adopts its image and records, or drops it.
+    """
 
     def __init__(self, image: Image, config: ControllerConfig, known: Known | None = None) -> None:
         self.image = image
         self.config = config
         self.state = HeldState(known or {})
         self.records: list[Record] = []
-        self.is_partial = False  # it leaves elections to the sweep
+        self.is_partial = False  # the limit of changes was reached, so a sweep must make the remaining elections
 
     def add(self, record: Record) -> None:
+        """Append a record to the decision, and apply it to the draft's image."""
         self.image = replay(self.image, record)
         self.records.append(record)
 
     def add_all(self, records: Sequence[Record]) -> None:
-        """As `add` for each, but quicker."""
+        """Append records to the decision and apply them to the draft's image, faster than `add` for each."""
         self.image = replay_all(self.image, records, self.image.index, self.image.time_ms)
         self.records += records
 
     def attempt(self, item: Callable[[], T], *, keep: bool = True) -> T | ClusterError:
-        """Decide one item of a request. Its records are taken back if it is refused, or is not to be kept."""
+        """Call `item` to decide one item of a request, and return its result or the ClusterError that it raised.
+
+        The item's records are rolled back after an error, or if `keep` is False.
+        """
         image, record_count = self.image, len(self.records)
         result: T | ClusterError
         try:
@@ -75,13 +87,13 @@ class Draft:
         return result
 
     def check_features(self, before: Image, topics: Iterable[str]) -> None:
-        """Raises INVALID_CONFIG if the changes since `before` give one of these topics a feature that it cannot have."""
+        """Raise INVALID_CONFIG if the changes since `before` give one of these topics a feature that it cannot have."""
         check_features(before, self.image, topics, self.config.broker_defaults, self.state)
 
     # --- reading
 
     def registered(self, node_id: NodeId, broker_epoch: BrokerEpoch) -> Broker:
-        """Raises BROKER_ID_NOT_REGISTERED or STALE_BROKER_EPOCH."""
+        """Return the broker if it is registered with this epoch. Raises BROKER_ID_NOT_REGISTERED or STALE_BROKER_EPOCH."""
         broker = self.image.brokers.get(node_id)
         if broker is None:
             raise ClusterError(ErrorCode.broker_id_not_registered, f"broker {node_id} is not registered")
@@ -92,30 +104,41 @@ class Draft:
         return broker
 
     def may_lead(self, node_id: NodeId) -> bool:
+        """Return whether the broker is registered, not fenced and not shutting down."""
         broker = self.image.brokers.get(node_id)
         return broker is not None and not broker.fenced and not broker.in_shutdown
 
     def is_drained(self, node_id: NodeId) -> bool:
-        """Whether others should lead if they can."""
+        """Return whether the broker is drained: it leads only partitions that no other in-sync replica can lead."""
         return node_id in drained_nodes(self.image)
 
     def partitions(self, topic: str | None = None) -> Iterator[tuple[str, PartitionState]]:
-        """All, or those of one topic, with their topic's name, in a fixed order, as they were when the iteration began."""
+        """Yield the topic name and state of all partitions, or those of one topic, in a fixed order.
+
+        Records that are added during the iteration do not affect it.
+        """
         topics = self.image.topics
         for name, held in sorted(topics.items()) if topic is None else [(topic, topics[topic])]:
             for number in sorted(held.partitions):
                 yield name, held.partitions[number]
 
     def partitions_on(self, node_id: NodeId) -> Iterator[tuple[str, PartitionState]]:
+        """Iterate over the topic name and state of each partition that has a replica on this node."""
         return ((name, state) for name, state in self.partitions() if node_id in state.replicas)
 
     @property
     def changes_at_once_max(self) -> int | None:
-        """None: no limit, because the next controller may have a version that would not complete a partial decision."""
+        """The maximum number of partition changes in one part of a failover, or None for no limit.
+
+        There is no limit at low levels: the next controller may run a version that would not complete a partial decision.
+        """
         return self.config.changes_at_once_max if self.image.level >= SERVICES else None
 
     def min_isr(self, topic: str, state: PartitionState) -> int:
-        """Counted over the replicas from before a reassignment: those it brings must not make commits wait for them."""
+        """Return the partition's effective `min.insync.replicas`, which is at most its number of replicas.
+
+        Replicas that a reassignment adds do not count, so that commits do not wait for them.
+        """
         return effective_min_isr(self.image, topic, len(state.original), self.config.broker_defaults)
 
     def unclean_election_allowed(self, topic: str) -> bool:

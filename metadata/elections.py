@@ -1,9 +1,22 @@
-"""Who is in sync, who is eligible, who leads: what happens to a partition when replicas go and come.
+"""Elects the leaders of partitions, and updates their ISR and ELR when replicas fail and return.
 
-A partition's ISR holds every committed record in each member. A member that leaves it while it is smaller than
-`min.insync.replicas` goes to the eligible leader replicas (ELR, KIP-966): the high watermark advances only while the ISR has at
-least that many members, and over flushed offsets only, so that an ELR member holds all that is committed, too. The ELR ends when
-the ISR is large enough again. With a least number of 1 the last member stays in the ISR while it is away, as in Kafka before.
+Each member of the ISR has every committed record. The high watermark advances only over flushed offsets, and only while the ISR
+has at least `min.insync.replicas` members. So if a replica leaves and the ISR is then smaller than that, the replica keeps every
+committed record. It joins the eligible leader replicas (ELR, KIP-966), until the ISR is large enough again. A member of the ISR
+or the ELR is called *complete*.
+
+Example with replicas 1, 2, 3 and `min.insync.replicas` 2:
+
+    event           leader   ISR     ELR
+    start           1        1 2 3   -
+    3 is fenced     1        1 2     -      commits continue without 3, so it is not eligible
+    2 is fenced     1        1       2      commits stop, so 2 stays complete
+    1 is fenced     none     -       1 2
+    3 returns       none     -       1 2    3 may lack committed records: only an unclean election would choose it
+    2 returns       2        2       1      elected from the ELR
+    3 catches up    2        2 3     -      commits continue, so 1 is no longer eligible
+
+If `min.insync.replicas` is 1, the last member stays in the ISR while it is down, as in Kafka before KIP-966.
 """
 
 from collections.abc import Callable, Collection, Hashable, Iterable, Iterator
@@ -28,24 +41,30 @@ _CASE = attrgetter(*(field.name for field in fields(PartitionState) if field.nam
 Partitions = Iterable[tuple[str, PartitionState]]
 Step = Callable[[str, PartitionState], PartitionState]
 
-# --- what becomes of a partition; epochs are set when the change is written
+# --- the next state of a partition; `change_between` raises the epochs
 
 
 def with_isr(state: PartitionState, isr: set[NodeId], min_isr: int) -> PartitionState:
-    """Another ISR. Who leaves it is eligible as long as it is too small for commits."""
+    """Return the state with a new ISR.
+
+    If that is smaller than `min_isr`, former members join the ELR; otherwise the ELR is emptied.
+    """
     elr = set() if len(isr) >= min_isr else {*state.elr, *state.isr} - isr
     return replace(state, isr=tuple(sorted(isr)), elr=tuple(sorted(elr)))
 
 
 def without(state: PartitionState, node_id: NodeId, min_isr: int) -> PartitionState:
-    """A replica goes, with its disk whole: it leaves the ISR, unless nobody would know any more who is complete."""
+    """Return the state after a replica with an intact disk has left the ISR.
+
+    If `min_isr` is 1, the last member stays: nothing else would record which replica has all committed records.
+    """
     if node_id not in state.isr or (state.isr == (node_id,) and min_isr <= 1):
         return state
     return with_isr(state, set(state.isr) - {node_id}, min_isr)
 
 
 def without_disk(state: PartitionState, node_id: NodeId) -> PartitionState:
-    """A replica lost its records: it is neither in sync nor eligible, even if nobody is left."""
+    """Return the state with a replica that has lost its records removed from the ISR and the ELR, even if both become empty."""
     return replace(
         state,
         isr=tuple(member for member in state.isr if member != node_id),
@@ -54,9 +73,12 @@ def without_disk(state: PartitionState, node_id: NodeId) -> PartitionState:
 
 
 def elected(state: PartitionState, candidates: tuple[int, ...], min_isr: int, *, unclean: bool) -> PartitionState:
-    """The leader stays if it can; otherwise the first candidate of the ISR, else of the ELR, else (unclean) any, else nobody.
+    """Return the state with a leader chosen from `candidates`, which are in order of preference.
 
-    A replica in doubt about its log is elected only uncleanly, and before those that are known to lack records.
+    The current leader stays if it can. Otherwise the first candidate in the ISR leads, then the first in the ELR, then any
+    candidate if `unclean` is set. If there is none, the partition has no leader.
+
+    A replica with a torn tail is elected only uncleanly, but before replicas that are known to lack records.
     """
     sure = [candidate for candidate in candidates if not has_torn_tail(state, candidate)]
     if state.leader in state.isr and state.leader in sure:
@@ -75,19 +97,22 @@ def elected(state: PartitionState, candidates: tuple[int, ...], min_isr: int, *,
 
 
 def completed(state: PartitionState) -> PartitionState:
-    """A reassignment is over as soon as every replica that stays is in sync: they hold all that is committed, the others go."""
+    """Return the state with its reassignment finished if all target replicas are in sync, and otherwise unchanged.
+
+    The target replicas then have every committed record, so the others are removed.
+    """
     if not state.is_moving or not set(state.target) <= set(state.isr):
         return state
     return replace(state, replicas=state.target, isr=tuple(sorted(state.target)), elr=(), adding=(), removing=())
 
 
 def change_between(old: PartitionState, new: PartitionState) -> PartitionChange | None:
-    """What to log so that `old` becomes `new` with its epochs raised; None if they are the same."""
+    """Return the record that changes `old` into `new` and raises the epochs, or None if nothing changes."""
     new = resolved(new)
     if old == new:
         return None
     led_anew = new.leader != old.leader
-    # A replica that goes and comes again begins with nothing: what it said before must not count in the epoch after.
+    # A replica that is removed and added again starts empty. A new leader epoch invalidates its earlier acknowledgments.
     begins_epoch = led_anew or not set(old.replicas) <= set(new.replicas)
     return PartitionChange(
         topic_id=old.topic_id,
@@ -116,10 +141,10 @@ def settle(
     unclean: bool | None = None,
     shunned: int | None = None,
 ) -> None:
-    """Write the change from `old` to `new`, with a reassignment ended that is complete by it, and a leader elected if there is
-    need; `shunned` is no candidate this time.
+    """Add the record that changes a partition from `old` to `new`, with an election if the partition needs a leader.
 
-    `unclean` None leaves it to the topic's setting whether a replica that is not complete may be elected.
+    The same record finishes a reassignment whose target replicas are all in sync. The node `shunned` is no candidate in this
+    election. `unclean` allows an incomplete replica to be elected; None uses the topic's setting.
     """
     change = _settlement(draft, topic, old, new, unclean=unclean, shunned=shunned)
     if change is not None:
@@ -129,29 +154,36 @@ def settle(
 def _settlement(
     draft: Draft, topic: str, old: PartitionState, new: PartitionState, *, unclean: bool | None = None, shunned: int | None = None
 ) -> PartitionChange | None:
+    """Return the record that `settle` would add, or None if the partition does not change."""
     new = judged(completed(new))
     candidates = _candidates(draft, new, shunned)
     if unclean is None:
         unclean = draft.unclean_election_allowed(topic)
-    # An election may leave the elected alone in sync, and that may be all that the reassignment waited for.
+    # An election can make the new leader the only member of the ISR, which can complete the reassignment.
     new = completed(elected(new, candidates, draft.min_isr(topic, new), unclean=unclean))
     return change_between(old, new)
 
 
 def settle_all(draft: Draft, partitions: Partitions, step: Step) -> None:
-    """As `settle` for each partition and what `step` makes of it."""
+    """Apply `step` to each partition, elect a leader where one is needed, and add the changes to the draft."""
     draft.add_all(list(_settlements(draft, partitions, step)))
 
 
 def settle_part(draft: Draft, partitions: Partitions, step: Step) -> bool:
-    """As `settle_all`, until the limit of changes is reached. True if it was: then some partitions may be left."""
+    """Apply `step` and elect leaders as `settle_all` does, but stop at the draft's limit of changes.
+
+    Return True if the limit was reached, so that some partitions may be left.
+    """
     changes = list(islice(_settlements(draft, partitions, step), draft.changes_at_once_max))
     draft.add_all(changes)
     return len(changes) == draft.changes_at_once_max
 
 
 def _settlements(draft: Draft, partitions: Partitions, step: Step) -> Iterator[PartitionChange]:
-    """Thousands of partitions differ only in their identity and their epochs. Each such case is decided once."""
+    """Yield the change record of each partition that `step` or an election changes.
+
+    Thousands of partitions differ only in their identity and their epochs. Each such case is decided once.
+    """
     cases: dict[Hashable, PartitionChange | None] = {}
     for topic, state in partitions:
         case = draft.image.topic_configs.get(topic), _CASE(state)
@@ -162,6 +194,7 @@ def _settlements(draft: Draft, partitions: Partitions, step: Step) -> Iterator[P
 
 
 def _same_change(change: PartitionChange, state: PartitionState) -> PartitionChange:
+    """Return a copy of a change record for another partition, with that partition's identity and next epochs."""
     return PartitionChange(  # `replace` takes twice as long
         topic_id=state.topic_id,
         partition=state.partition,
@@ -178,7 +211,10 @@ def _same_change(change: PartitionChange, state: PartitionState) -> PartitionCha
 
 
 def _candidates(draft: Draft, state: PartitionState, shunned: int | None) -> tuple[int, ...]:
-    """Live replicas in order of preference. Drained ones come last, and only if no other one that is in sync can lead."""
+    """Return the live replicas that may be elected, in order of preference.
+
+    Drained replicas come last, and only if no other in-sync replica can lead.
+    """
     able = tuple(node for node in state.replicas if node != shunned and draft.may_lead(node))
     out_of_service = drained_nodes(draft.image)
     if out_of_service.isdisjoint(able):
@@ -190,15 +226,16 @@ def _candidates(draft: Draft, state: PartitionState, shunned: int | None) -> tup
 
 
 def release(draft: Draft, node_id: NodeId) -> None:
-    """The broker goes (fenced, restarted, or shutting down): it leads nothing and leaves the ISRs that it can leave."""
+    """Take a fenced, restarted or stopping broker out of the ISRs that it can leave, and elect new leaders for its partitions."""
     in_sync = ((topic, state) for topic, state in draft.partitions() if node_id in state.isr)
     draft.is_partial |= settle_part(draft, in_sync, partial(without_absent, draft))
 
 
 def without_absent(draft: Draft, topic: str, state: PartitionState) -> PartitionState:
-    """Members that may not lead leave the ISR. There are several if a broker fails during the failover of another one.
+    """Return the state after the ISR members that are fenced, unregistered or shutting down have left the ISR.
 
-    They leave together, so that all of them are eligible if any is: the image does not say which of them will return.
+    There are several if a broker fails during the failover of another one. They leave together, so that all of them are eligible
+    if any is: the image does not say which of them will return.
     """
     absent, min_isr = {member for member in state.isr if not draft.may_lead(member)}, draft.min_isr(topic, state)
     if len(absent) > 1:
@@ -207,19 +244,19 @@ def without_absent(draft: Draft, topic: str, state: PartitionState) -> Partition
 
 
 def release_disk(draft: Draft, node_id: NodeId) -> None:
-    """The broker's disk is another one: it is complete nowhere."""
+    """Remove a broker whose disk was replaced from every ISR and ELR, and elect new leaders where needed."""
     draft.is_partial |= settle_part(draft, draft.partitions_on(node_id), lambda _, state: without_disk(state, node_id))
 
 
 def hand_over(draft: Draft) -> None:
-    """Other nodes lead what drained ones lead, if they can."""
+    """Move leadership from drained nodes to other in-sync replicas, where that is possible."""
     for topic, state in draft.partitions():
         if state.leader != NO_LEADER and draft.is_drained(state.leader):
             settle(draft, topic, state, state)
 
 
 def hand_back(draft: Draft, node_ids: Collection[NodeId]) -> None:
-    """The nodes are no longer drained: they lead the partitions of which they are the preferred replicas."""
+    """Make nodes that are no longer drained the leaders of the partitions whose preferred replicas they are, if they can lead."""
     for _, state in draft.partitions():
         if (
             state.replicas[0] in node_ids
@@ -236,7 +273,7 @@ def elect_missing(draft: Draft, topic: str | None = None) -> None:
 
 
 def move_to_preferred(draft: Draft, moves_max: int) -> bool:
-    """Give leadership back to preferred replicas, at most so many; True if there are more to move."""
+    """Give the leadership of at most `moves_max` partitions back to their preferred replicas. Return True if more are left."""
     moves = 0
     for _, state in draft.partitions():
         if state.leader in (NO_LEADER, state.replicas[0]) or not _preferred_can_lead(draft, state):
@@ -264,7 +301,10 @@ def _lead_by_preferred(draft: Draft, state: PartitionState) -> None:
 
 
 def elect_leaders(draft: Draft, request: ElectLeaders) -> ElectLeadersReply:
-    """For all partitions, those that need no election are left out of the reply, as Kafka does."""
+    """Run the requested preferred or unclean elections, and return a result for each partition.
+
+    If the request is for all partitions, the reply omits those that need no election, as in Kafka.
+    """
     results = []
     for topic, partition in _requested(draft, request.partitions):
         refusal = draft.attempt(partial(_elect, draft, topic, partition, request.preferred))
@@ -276,6 +316,7 @@ def elect_leaders(draft: Draft, request: ElectLeaders) -> ElectLeadersReply:
 
 
 def _requested(draft: Draft, partitions: tuple[TopicPartitions, ...] | None) -> list[tuple[str, int]]:
+    """Return the topic name and number of each requested partition. None means all partitions."""
     if partitions is None:
         return [(topic, state.partition) for topic, state in draft.partitions()]
     return [(one.topic, partition) for one in partitions for partition in one.partitions]

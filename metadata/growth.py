@@ -28,7 +28,10 @@ Positions = Callable[[int], Offset | None]
 
 @dataclass(frozen=True, slots=True)
 class Step:
-    """One growth. `ends` has an offset for each parent, or is None while the step is open."""
+    """One increase of a topic's partition count, from `before` to `after`.
+
+    `ends` has, for each parent, the offset at which its earlier records end. It is None while the step is open.
+    """
 
     before: int
     after: int
@@ -36,9 +39,11 @@ class Step:
 
     @property
     def children(self) -> range:
+        """The numbers of the partitions that this step adds."""
         return range(self.before, self.after)
 
     def parent(self, child: int) -> int:
+        """Return the partition from which a new partition takes its keys."""
         return child % self.before
 
     def __str__(self) -> str:
@@ -47,7 +52,7 @@ class Step:
 
 @lru_cache(maxsize=1024)
 def parse_steps(text: str) -> tuple[Step, ...]:
-    """Of a text that matches PATTERN."""
+    """Parse the value of the setting `quorumlog.growth`, which must match PATTERN, into its steps."""
     steps = []
     for part in filter(None, text.split(";")):
         counts, _, ends = part.partition(":")
@@ -57,16 +62,21 @@ def parse_steps(text: str) -> tuple[Step, ...]:
 
 
 def steps_text(steps: Iterable[Step]) -> str:
+    """Format steps as a value of the setting `quorumlog.growth`."""
     return ";".join(map(str, steps))
 
 
 def steps_of(image: Image, topic: str) -> tuple[Step, ...]:
+    """Return the steps in which a topic has grown in order, oldest first."""
     own = image.topic_configs.get(topic)
     return () if own is None else parse_steps(own.get(GROWTH, ""))
 
 
 def truncated_steps(steps: Iterable[Step], log_ends: Mapping[int, Offset]) -> tuple[Step, ...]:
-    """The steps after the partitions have lost their records from these offsets on. No group could reach a later end."""
+    """Return the steps with each parent's end offset capped at its log end, after the partitions have lost records.
+
+    No group could reach a later end.
+    """
     return tuple(
         replace(step, ends=step.ends and tuple(min(end, log_ends.get(parent, 0)) for parent, end in enumerate(step.ends)))
         for step in steps
@@ -74,13 +84,15 @@ def truncated_steps(steps: Iterable[Step], log_ends: Mapping[int, Offset]) -> tu
 
 
 def grown_topics(image: Image) -> list[str]:
+    """Return the sorted names of the topics that have growth steps."""
     return sorted(name for name, own in image.topic_configs.items() if own.get(GROWTH))
 
 
 def waiting_children(steps: Sequence[Step], position: Positions, count: int, *, waits_for_commits: bool = True) -> frozenset[int]:
-    """Those of `count` partitions that a group must not read yet. `waits_for_commits`: a parent without a position is unread.
+    """Return those of `count` partitions that a group must not read yet, because it has not finished their parents.
 
-    A parent without a position does not stop a child that the group has begun: the parent's offset may have expired.
+    With `waits_for_commits`, a parent without a committed position counts as unread. Even then it does not block a child that the
+    group has begun to read, because the parent's offset may have expired.
     """
     waiting: set[int] = set()
     for step in steps:

@@ -36,7 +36,7 @@ class Listener:
 
 
 class Symptom(StrEnum):
-    """What is slow about a node."""
+    """The kind of delay for which a node is reported as slow."""
 
     ACKNOWLEDGMENTS = "acknowledgments"  # as a leader sees them
     SYNCS = "syncs"  # as the node itself sees them, as a leader
@@ -45,7 +45,7 @@ class Symptom(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Evidence:
-    """Why a node counts as slow. See `probations.py`."""
+    """The measured delay for which a node was reported as slow, and the node that reported it. See `probations.py`."""
 
     reporter: NodeId
     symptom: Symptom
@@ -69,8 +69,8 @@ class Broker:
 
     node_id: NodeId
     broker_epoch: BrokerEpoch
-    incarnation_id: UUID  # drawn anew at each start of the process
-    storage_id: UUID  # drawn when the data directory was formatted: another one means another disk
+    incarnation_id: UUID  # random, new at each start of the process
+    storage_id: UUID  # random, chosen when the data directory was formatted: another id means another disk
     kafka: Endpoint  # as clients of its first listener reach it
     peer: Endpoint  # as nodes reach it
     rack: str | None
@@ -81,7 +81,7 @@ class Broker:
     probation: Evidence | None = None  # while it counts as slow
 
     def endpoint(self, listener: str) -> Endpoint | None:
-        """Where a client of the listener with this name reaches the broker; None if it has no such listener."""
+        """Return the broker's address for clients of the named listener, or None if it has no such listener."""
         if not self.listeners:
             return self.kafka
         return next((Endpoint(one.host, one.port) for one in self.listeners if one.name == listener), None)
@@ -92,39 +92,39 @@ class TornTail:
     """A complete replica's report that the last bytes of its log were invalid after a crash. See `torn_tails.py`."""
 
     node_id: NodeId
-    last_epoch: LeaderEpoch  # of the last sound batch
-    end_offset: Offset  # up to here the log is sound
+    last_epoch: LeaderEpoch  # of the last valid batch
+    end_offset: Offset  # the log is valid below this offset
 
 
 @dataclass(frozen=True, slots=True)
 class PartitionState:
-    """Where one partition lives and who leads it. `replicas` is in order of preference."""
+    """The replicas, leader and ISR of one partition. `replay.check_partition` checks the invariants."""
 
     topic_id: UUID
     partition: int
-    replicas: tuple[NodeId, ...]
-    isr: tuple[NodeId, ...]  # sorted
-    elr: tuple[NodeId, ...]  # eligible leader replicas (KIP-966): they left an ISR under min ISR, with all that is committed
-    leader: NodeId  # NO_LEADER while none can be elected
-    leader_epoch: LeaderEpoch  # rises with each election
+    replicas: tuple[NodeId, ...]  # in order of preference, so the first is the preferred leader; never empty
+    isr: tuple[NodeId, ...]  # in-sync replicas, sorted: a commit waits for them, so each has every committed record
+    elr: tuple[NodeId, ...]  # eligible leader replicas (KIP-966), sorted: not in the ISR, but with every committed record
+    leader: NodeId  # a member of the ISR, or NO_LEADER while none can be elected
+    leader_epoch: LeaderEpoch  # rises when the leader changes, a replica is removed, or tiered storage is switched off
     partition_epoch: PartitionEpoch  # rises with each change of this state
-    adding: tuple[NodeId, ...] = ()  # sorted; replicas that a reassignment brings (KIP-455)
-    removing: tuple[NodeId, ...] = ()  # sorted; replicas that go once all others are in sync
+    adding: tuple[NodeId, ...] = ()  # sorted; replicas that a reassignment adds (KIP-455)
+    removing: tuple[NodeId, ...] = ()  # sorted; replicas that a reassignment removes once all others are in sync
     torn_tails: tuple[TornTail, ...] = ()  # sorted by node; of members of the ISR and the ELR, while nobody leads
 
     @property
     def is_moving(self) -> bool:
-        """A reassignment is under way: `replicas` is the union of where the partition was and where it is to be."""
+        """Whether a reassignment is in progress. `replicas` is then the union of the original and the target replicas."""
         return bool(self.adding or self.removing)
 
     @property
     def original(self) -> tuple[int, ...]:
-        """Where the partition was before its reassignment; all replicas if there is none."""
+        """The replicas from before the current reassignment; all replicas if there is none."""
         return tuple(node for node in self.replicas if node not in self.adding)
 
     @property
     def target(self) -> tuple[int, ...]:
-        """Where the partition is to be; all replicas if there is no reassignment."""
+        """The replicas that remain after the current reassignment; all replicas if there is none."""
         return tuple(node for node in self.replicas if node not in self.removing)
 
 
@@ -146,7 +146,7 @@ class Bucket:
 
 @dataclass(frozen=True, slots=True)
 class RemoteLog:
-    """The records of a partition that are in the object store. Its manifest lists their objects."""
+    """The range and size of a partition's records in the object store, and the manifest that lists their objects."""
 
     start_offset: Offset = 0  # earlier records are deleted, in the store and on the nodes
     end_offset: Offset = 0
@@ -157,6 +157,7 @@ class RemoteLog:
 
     @property
     def manifest(self) -> tuple[LeaderEpoch, int]:
+        """The stamp that identifies the current manifest: its leader epoch and its sequence number."""
         return self.manifest_epoch, self.manifest_sequence
 
     @property
@@ -166,13 +167,18 @@ class RemoteLog:
 
 @dataclass(frozen=True, slots=True)
 class MirrorStop:
+    """A partition that a mirror no longer copies because it has diverged from the source, and the reason."""
+
     partition: int
     reason: str
 
 
 @dataclass(frozen=True, slots=True)
 class Mirrored:
-    """A topic that is copied from another cluster. It is an ordinary one again when all its partitions have ended."""
+    """The state of a topic that a mirror copies from another cluster.
+
+    The topic becomes an ordinary one when the mirroring of all its partitions has ended.
+    """
 
     mirror: str
     source_id: UUID  # of the topic there; zero if that cluster has no topic ids
@@ -183,16 +189,18 @@ class Mirrored:
     beginning: tuple[int, ...] = ()  # sorted; partitions that have never had all records of the source
 
     def source_epoch(self, partition: int) -> LeaderEpoch:
-        """-1 if it is not known."""
+        """Return the source's leader epoch in which the partition's copy is a prefix of the source's log, or -1 if unknown."""
         return self.source_epochs[partition] if partition < len(self.source_epochs) else -1
 
     def caught_up_at(self, partition: int) -> int:
-        """0 if it is not known."""
+        """Return the time (ms) up to which the partition's copy has the source's records, or 0 if unknown."""
         return self.caught_up_ms[partition] if partition < len(self.caught_up_ms) else 0
 
 
 @dataclass(frozen=True, slots=True)
 class Image:
+    """An immutable snapshot of all cluster metadata after one entry of the metadata log."""
+
     cluster_id: str
     index: int = 0  # of the last metadata log entry that is in it
     level: int = FIRST  # of the formats that all nodes support: see levels.py
@@ -205,8 +213,8 @@ class Image:
     group_configs: Map[str, Map[str, str]] = field(default_factory=Map)  # by group id; the group need not exist
     client_metrics_configs: Map[str, Map[str, str]] = field(default_factory=Map)  # by the name of the subscription
     access: Access = field(default_factory=Access)
-    next_producer_id: int = 0
-    next_broker_epoch: BrokerEpoch = FIRST_BROKER_EPOCH
+    next_producer_id: int = 0  # all lower ids have been given to brokers
+    next_broker_epoch: BrokerEpoch = FIRST_BROKER_EPOCH  # greater than the epoch of every registration so far
     bucket: Bucket | None = None
     # The index of the last upgrade to level 4 with a bucket: since then, commit markers have notes. A draft does not know it.
     notes_from: int = field(default=0, compare=False)
@@ -217,16 +225,16 @@ class Image:
     mirrored: Map[str, Mirrored] = field(default_factory=Map)  # by topic
     subscription_configs: Map[str, Map[str, str]] = field(default_factory=Map, repr=False)  # by group id; with secrets
     lineages: Map[str, tuple[Fork, ...]] = field(default_factory=Map)  # by topic, oldest first
-    copied: Map[str, str] = field(
-        default_factory=Map
-    )  # the mirror that has created an ACL, a tenant or the like, by a key for it
+    # The name of the mirror that has created an ACL, a tenant or the like, by a key that identifies the item.
+    copied: Map[str, str] = field(default_factory=Map)
 
     def mirror_of(self, topic: str, partition: int) -> str | None:
-        """The mirror that alone may append to this partition."""
+        """Return the name of the mirror that alone may append to this partition, or None if it is not mirrored."""
         mirrored = self.mirrored.get(topic)
         return None if mirrored is None or partition in mirrored.ended else mirrored.mirror
 
     def remote(self, topic_id: UUID, partition: int) -> RemoteLog | None:
+        """Return what the object store has of a partition, or None if nothing is recorded."""
         remotes = self.remotes.get(topic_id)
         return None if remotes is None else remotes.get(partition)
 
@@ -238,7 +246,7 @@ class Image:
         return topic.partitions.get(partition) if topic else None
 
     def leader_of(self, name: str, partition: int) -> NodeId:
-        """NO_LEADER also if there is no such partition."""
+        """Return the partition's leader, or NO_LEADER if it has none or does not exist."""
         state = self.partition(name, partition)
         return NO_LEADER if state is None else state.leader
 
@@ -246,6 +254,7 @@ class Image:
         return self.brokers.get(node_id)
 
     def is_live(self, node_id: NodeId) -> bool:
+        """Return whether the broker is registered and not fenced."""
         broker = self.brokers.get(node_id)
         return broker is not None and not broker.fenced
 

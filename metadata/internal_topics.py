@@ -1,4 +1,4 @@
-"""The topics in which coordinators keep their state: clients may read them, and nobody else writes them."""
+"""The names of the topics in which coordinators keep their state. Clients may read them, but only coordinators write them."""
 
 OFFSETS_TOPIC = "__consumer_offsets"
 TRANSACTIONS_TOPIC = "__transaction_state"

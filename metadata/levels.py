@@ -17,7 +17,7 @@ FEATURE = "quorumlog.version"
 
 @dataclass(frozen=True, slots=True)
 class Levels:
-    """What a node supports, both ends included."""
+    """The range of format levels that a node supports, both ends included."""
 
     least: int
     most: int
@@ -29,7 +29,7 @@ class Levels:
         return f"{self.least} to {self.most}" if self.most > self.least else f"only {self.least}"
 
 
-FIRST = 1  # of version 0.1, which knows no levels: its nodes do not say what they support
+FIRST = 1  # of version 0.1, which knows no levels: its nodes do not report what they support
 LEVEL_RECORDS = HOSTS = ADDRESSES = 2  # of version 0.2: the metadata log contains the level, hosts of nodes, addresses of voters
 SERVICES = PROBATIONS = 3  # of version 0.3: nodes use the methods of proto/peers.proto, and report slow nodes
 DISASTER_RECOVERY = 4  # of version 0.4: topics have lineages, and mirrors and buckets carry the state of all features
@@ -39,4 +39,4 @@ QUEUES = 4  # positions of share groups are stored as changes, and have locks, b
 PSEUDONYMS = 4  # /metrics without a login hides the names of tenants
 EVENT_SCOPES = 4  # gateways send the scope of an event id
 SUPPORTED = Levels(FIRST, DISASTER_RECOVERY)
-OF_UNSTATED = Levels(FIRST, FIRST)
+OF_UNSTATED = Levels(FIRST, FIRST)  # assumed for a node that reports no levels

@@ -19,7 +19,10 @@ Entries = Mapping[K, T] | Iterable[tuple[K, T]]
 
 
 class Map(Mapping[K, V_co], Generic[K, V_co]):
-    """Hashable if its values are. Only a small map has an order, that of its keys' hashes, so node ids ascend."""
+    """An immutable mapping whose methods return changed copies that share memory with the original.
+
+    It is hashable if its values are. Only a small map has a defined order: that of its keys' hashes, so node ids ascend.
+    """
 
     __slots__ = ("_buckets", "_hash", "_mask", "_size")
     _buckets: list[dict[K, V_co]]  # never changed; their number is a power of two
@@ -33,7 +36,7 @@ class Map(Mapping[K, V_co], Generic[K, V_co]):
         self._buckets, self._mask, self._size, self._hash = buckets, len(buckets) - 1, len(given), None
 
     def set(self, key: K, value: T) -> "Map[K, V_co | T]":
-        """A copy in which the key has this value. It is the same map if the key has the same object already."""
+        """Return a copy in which the key has this value, or the same map if the key already has this very object."""
         index = hash(key) & self._mask
         bucket = self._buckets[index]
         is_new = key not in bucket
@@ -46,7 +49,7 @@ class Map(Mapping[K, V_co], Generic[K, V_co]):
         return _of(buckets, self._size + is_new)
 
     def update(self, entries: Entries[K, T]) -> "Map[K, V_co | T]":
-        """A copy with these entries, too. Each bucket is copied once at most."""
+        """Return a copy with these entries added or replaced. Each bucket is copied at most once."""
         if not self._mask:
             merged: dict[K, Any] = {**self._buckets[0], **_as_dict(entries)}
             return _of([merged] if len(merged) == self._size else _buckets_of(merged), len(merged))
@@ -62,7 +65,7 @@ class Map(Mapping[K, V_co], Generic[K, V_co]):
         return Map(changed) if size > max(self._size, 2 * self._mask**2) else changed
 
     def delete(self, key: K) -> "Map[K, V_co]":
-        """A copy without the key. Raises KeyError."""
+        """Return a copy without the key. Raises KeyError if the key is missing."""
         index = hash(key) & self._mask
         buckets = self._buckets.copy()
         buckets[index] = buckets[index].copy()
@@ -71,11 +74,11 @@ class Map(Mapping[K, V_co], Generic[K, V_co]):
         return Map(smaller) if self._size == SMALL_MAX + 1 else smaller
 
     def discard(self, key: K) -> "Map[K, V_co]":
-        """As `delete`, but it is the same map if the key is missing."""
+        """Return a copy without the key, or the same map if the key is missing."""
         return self.delete(key) if key in self else self
 
     def put(self, key: K, value: T | None) -> "Map[K, V_co | T]":
-        """As `set`, but None discards the key."""
+        """Return a copy in which the key has this value, or without the key if the value is None."""
         if value is None:
             return self.discard(key)
         return self.set(key, value)
@@ -123,19 +126,21 @@ class Map(Mapping[K, V_co], Generic[K, V_co]):
 
 
 def _of(buckets: list[dict[K, T]], size: int) -> Map[K, T]:
+    """Create a map that uses these buckets without copying them."""
     made: Map[K, T] = Map.__new__(Map)
     made._buckets, made._mask, made._size, made._hash = buckets, len(buckets) - 1, size, None
     return made
 
 
 def _as_dict(entries: Entries[K, T]) -> dict[K, T]:
-    """Not always a copy. The test for a `Mapping` is slow, so it comes last."""
+    """Return the entries as a dict, without a copy if they are one. The test for a `Mapping` is slow, so it comes last."""
     if type(entries) is dict:
         return entries
     return dict(entries.items() if isinstance(entries, Mapping) else entries)
 
 
 def _buckets_of(given: dict[K, T]) -> list[dict[K, T]]:
+    """Distribute entries over new buckets by their keys' hashes: one bucket for a small map, otherwise about sqrt(n)."""
     if len(given) <= 1:
         return [given.copy()]
     if len(given) <= SMALL_MAX:

@@ -1,4 +1,4 @@
-"""What brokers say of themselves: that they live, and what they support. Not replicated: a new controller begins anew."""
+"""The controller's record of which brokers are alive and which levels they support. It is in memory only, and not replicated."""
 
 from collections.abc import Iterable
 
@@ -8,9 +8,10 @@ from .levels import OF_UNSTATED, Levels
 
 
 class Sessions:
-    """Deadlines of the unfenced brokers, in seconds of the controller's clock. Lives and dies with its controller.
+    """The heartbeat deadlines of the unfenced brokers, in seconds of the controller's clock.
 
-    `levels` contains what each broker supports that has sent a request to this controller.
+    `levels` has the supported levels of each broker that has contacted this controller. A new controller starts with new
+    sessions.
     """
 
     def __init__(self, nodes: Iterable[NodeId], now: float, timeout_s: float) -> None:
@@ -20,7 +21,10 @@ class Sessions:
         self.levels: dict[NodeId, Levels] = {}
 
     def wake(self, now: float) -> None:
-        """Call first in each decision. Time in which the controller itself was paused does not count against the brokers."""
+        """Extend the deadlines if the controller itself was paused, so that the pause does not count against the brokers.
+
+        Call it first in each decision.
+        """
         slept_s = now - self._seen_at
         self._seen_at = now
         if slept_s > self._timeout_s / 2:
@@ -28,10 +32,12 @@ class Sessions:
             self._deadlines = {node: min(latest, deadline + slept_s) for node, deadline in self._deadlines.items()}
 
     def note_levels(self, node_id: NodeId, levels: Levels | None) -> Levels:
+        """Store and return the levels that a broker supports. A broker that states none supports only the first level."""
         self.levels[node_id] = OF_UNSTATED if levels is None else levels
         return self.levels[node_id]
 
     def refresh(self, node_id: NodeId, now: float) -> None:
+        """Give the broker a full session timeout from `now`."""
         self._deadlines[node_id] = now + self._timeout_s
 
     def end(self, node_id: NodeId) -> None:
@@ -41,10 +47,11 @@ class Sessions:
         return node_id in self._deadlines and now < self._deadlines[node_id]
 
     def expired(self, now: float) -> list[int]:
+        """Return the sorted ids of the brokers whose sessions have timed out."""
         return sorted(node for node, deadline in self._deadlines.items() if deadline <= now)
 
     def next_deadline(self) -> float:
-        """When to check again: often enough to distinguish a paused controller from silent brokers."""
+        """Return when to check the sessions again: soon enough to distinguish a paused controller from silent brokers."""
         if not self._deadlines:
             return float("inf")
         return min(self._seen_at + self._timeout_s / 4, *self._deadlines.values())

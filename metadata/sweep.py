@@ -16,13 +16,13 @@ from .image import NO_LEADER
 
 
 class Sweep:
-    """Lives and dies with its controller."""
+    """A pass over all partitions that completes a failover, a limited number of changes at a time. The controller owns it."""
 
     def __init__(self) -> None:
-        self._left: Iterator[tuple[str, int]] | None = None
+        self._left: Iterator[tuple[str, int]] | None = None  # topic and number of the partitions to repair; None when done
 
     def begin(self, draft: Draft) -> None:
-        """Search all partitions again, also those that a running sweep has passed."""
+        """Start a new search for partitions without a leader or with an absent ISR member, replacing any running search."""
         able = frozenset(filter(draft.may_lead, draft.image.brokers))
         self._left = (
             (topic, state.partition)
@@ -31,6 +31,7 @@ class Sweep:
         )
 
     def decide_part(self, draft: Draft) -> None:
+        """Add the next changes of the sweep to the draft, up to its limit: remove absent ISR members, and elect leaders."""
         if self._left is None:
             return
         present = ((topic, state) for topic, number in self._left if (state := draft.image.partition(topic, number)))

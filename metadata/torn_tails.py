@@ -1,13 +1,24 @@
-"""Complete replicas that may have lost the end of their logs.
+"""Rules for electing a leader when complete replicas (members of the ISR or the ELR) may have lost the end of their logs.
 
-After a power failure the last bytes of a log may not be valid. Either they were never synced and never acknowledged, or they were
-synced and acknowledged, and the disk has damaged them since. The replica cannot distinguish the two. It reports where the valid
-part of its log ends, before its broker is unfenced. From then on:
+After a power failure the last bytes of a log may not be valid: the log has a *torn tail*. Either these bytes were never synced
+and never acknowledged, or they were acknowledged and the disk has damaged them since. The replica cannot distinguish the two. It
+reports where the valid part of its log ends, before its broker is unfenced. From then on:
 
 - it is not elected while another complete replica, without a torn tail, may come back;
-- when such a replica leads, the one in doubt is no longer complete, and fetches the end of the log from the leader;
-- when all complete replicas are in doubt, the one with the longest log in the newest leader epoch has everything that was
+- when such a replica leads, the one with the torn tail is no longer complete, and fetches the end of the log from the leader;
+- when all complete replicas have torn tails, the one with the longest log in the newest leader epoch has everything that was
   committed, unless all of their disks are damaged. It alone stays complete, and leads.
+
+Example with `min.insync.replicas` 2, after a power failure. 5/90 is a log that is valid up to offset 90, in leader epoch 5:
+
+    event                           leader   ISR   ELR   torn tails
+    all replicas are down           none     -     1 2   -
+    1 reports 5/90 and is unfenced  none     -     1 2   1: 5/90      2 may have committed records beyond 90
+
+    either 2 returns intact         2        2     -     -            `resolved` drops 1 from the ELR
+
+    or 2 reports 5/100              none     -     2     -            `judged` keeps the longer log
+    and is unfenced                 2        2     -     -
 """
 
 from dataclasses import replace
@@ -18,7 +29,7 @@ from .image import NO_LEADER, PartitionState, TornTail
 
 
 def with_torn_tail(state: PartitionState, torn_tail: TornTail) -> PartitionState:
-    """The replica reports a torn tail, perhaps once more."""
+    """Return the state with a replica's report of a torn tail, which replaces any earlier report of that replica."""
     others = [held for held in state.torn_tails if held.node_id != torn_tail.node_id]
     return replace(state, torn_tails=tuple(sorted((*others, torn_tail), key=lambda held: held.node_id)))
 
@@ -28,7 +39,10 @@ def has_torn_tail(state: PartitionState, node_id: NodeId) -> bool:
 
 
 def judged(state: PartitionState) -> PartitionState:
-    """Decide which replica has everything if all complete ones are in doubt; for use before an election."""
+    """If all members of the ISR and the ELR have torn tails, return a state in which only the one with the best log is eligible.
+
+    The best log has the newest leader epoch, and then the highest end offset. Call this before an election.
+    """
     state = _about_complete(state)
     if not state.torn_tails or len(state.torn_tails) < len(state.isr) + len(state.elr):
         return state
@@ -37,7 +51,11 @@ def judged(state: PartitionState) -> PartitionState:
 
 
 def resolved(state: PartitionState) -> PartitionState:
-    """If a replica leads, those in doubt are no longer complete; for use after an election."""
+    """If the partition has a leader, return the state with its torn tails cleared, and those followers out of the ISR and the
+    ELR.
+
+    Call this after an election.
+    """
     state = _about_complete(state)
     if not state.torn_tails or state.leader == NO_LEADER:
         return state
@@ -51,7 +69,7 @@ def resolved(state: PartitionState) -> PartitionState:
 
 
 def _about_complete(state: PartitionState) -> PartitionState:
-    """Drop the torn tails of replicas that are no longer complete."""
+    """Return the state without the torn tails of replicas that are in neither the ISR nor the ELR."""
     if not state.torn_tails:
         return state
     return replace(
