@@ -1,15 +1,22 @@
-"""A plan that evens out what the nodes hold: replicas, leaders, bytes on disk and traffic. Pure and deterministic.
+"""Plans moves that even out the nodes' replicas, leaders, bytes on disk and traffic (the *goals*). Pure and deterministic.
 
-The load of a node is measured in shares of the average node, for each goal. A step takes a replica, or only the leadership, from
-one node to another. It is worth it if the first node still has more than the other one by a threshold after half of the way:
+For each goal, a node's load is measured as a share of the average node's load. A step moves a replica, or only the leadership,
+from a source node to a destination. It is taken if the source would still exceed the destination by a threshold halfway through:
 
     difference - moved share >= threshold      (weighted over the goals)
 
-Therefore each step lowers the sum of squares of all loads, and a plan ends. Undoing a step would have exactly the opposite worth,
-so only a change of the loads by the threshold can cause it.
+Example with two nodes, five partitions of one replica each, only the goal of replicas, and a threshold of 0.1. The average node
+has 2.5 replicas, so one replica is a share of 0.4:
 
-Hosts and racks come before everything else: two replicas of a partition never share one while another one is free
-(`failure_domains.py`). Where they do, they are separated first, whatever the loads.
+    replicas   shares     difference - moved share
+    4 and 1    1.6  0.4   1.2 - 0.4 = 0.8            move one replica
+    3 and 2    1.2  0.8   0.4 - 0.4 = 0              the plan ends: a move would only swap the loads
+
+Each step lowers the sum of the squares of all loads, so every plan ends. Undoing a step would have exactly the opposite gain, so
+a step is undone only after the loads have changed by the threshold.
+
+Hosts and racks have priority: two replicas of a partition never share one while another one is free (`failure_domains.py`).
+Replicas that do are separated first, whatever the loads.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -25,15 +32,15 @@ from .failure_domains import FailureDomains
 from .requests import NodeLoad, PlannedMove
 
 REPLICAS, LEADERS, DISK, TRAFFIC = range(len(GOALS))
-STEP_COST = 0.3  # of any step, in the bytes of an average node: a few larger replicas are better than a thousand tiny ones
-# What an average node must have before a goal counts fully: moving a few bytes, or a trickle, would help nobody.
+STEP_COST = 0.3  # fixed cost of a step, as a share of an average node's bytes: a few large moves beat a thousand tiny ones
+# For each goal, the average load below which the goal counts less: balancing a few bytes or a little traffic is useless.
 LEAST = (0, 0, 16 << 20, 16 << 10)
 
 Shares = list[float]
 
 
 class PartitionLoad(Value, frozen=True):
-    """What one replica has, as its leader reports it."""
+    """The size of one replica of a partition and the partition's write rate, as its leader reports them."""
 
     size_bytes: int
     bytes_per_s: int  # that producers write
@@ -44,7 +51,7 @@ Loads = Mapping[tuple[UUID, int], PartitionLoad]
 
 
 class Candidate:
-    """A partition in the plan. Its replicas change with each step."""
+    """A partition that the planner may move, with the replicas that it has after the steps planned so far."""
 
     def __init__(self, topic: str, state: PartitionState, load: PartitionLoad, *, is_free: bool) -> None:
         self.topic = topic
@@ -52,27 +59,30 @@ class Candidate:
         self.replicas = state.target
         self.in_sync = state.isr
         self.load = load
-        self.is_free = is_free  # not moving already, and nowhere that the plan does not know
+        self.is_free = is_free  # may be moved: it has a leader, is not moving, and all its nodes take part in the plan
 
     def weighs(self, node: NodeId) -> tuple[int, int, int, int]:
-        """What the node has with its replica, in the order of GOALS. A leader sends to each follower what it has received."""
+        """Return the load that this partition's replica puts on the node, in the order of GOALS.
+
+        The leader has more traffic, because it sends what it receives to each follower.
+        """
         load = self.load
         if self.replicas[0] == node:
             return 1, 1, load.size_bytes, load.bytes_per_s * len(self.replicas)
         return 1, 0, load.size_bytes, load.bytes_per_s
 
     def leadership_weighs(self) -> tuple[int, int, int, int]:
-        """What goes to another replica with the leadership."""
+        """Return the load that moves to another replica together with the leadership, in the order of GOALS."""
         return 0, 1, 0, self.load.bytes_per_s * (len(self.replicas) - 1)
 
     def after(self, source: NodeId, destination: NodeId) -> tuple[NodeId, ...]:
-        """The replicas with the destination in the place of the source; if it is one already, they change places."""
+        """Return the replica list with `destination` instead of `source`. If both are replicas, they swap positions."""
         swapped = {source: destination, destination: source}
         return tuple(swapped.get(node, node) for node in self.replicas)
 
 
 class Planner:
-    """Lives for one plan. Each `next` is a step that builds on the previous ones."""
+    """A greedy planner of moves that balance the nodes. Each call of `next` returns a step that builds on the previous ones."""
 
     def __init__(
         self,
@@ -83,7 +93,10 @@ class Planner:
         moves_replicas: bool = True,
         is_preview: bool = True,
     ) -> None:
-        """`weights` are in the order of GOALS. Only a preview has further steps for a partition that is still being copied."""
+        """Compute the load of each node that is live, not stopping and not drained.
+
+        `weights` are in the order of GOALS. Only a preview plans further steps for a partition that is still being copied.
+        """
         self.evaluated = 0  # a measure of the CPU time, equal on every machine
         self._weights = weights
         self._moves_replicas = moves_replicas
@@ -113,7 +126,7 @@ class Planner:
                 yield Candidate(name, state, loads.get((topic.topic_id, number), NOTHING), is_free=is_free)
 
     def _hold(self, candidate: Candidate) -> None:
-        """Count a partition in, on the nodes that take part."""
+        """Add a partition's load to the totals of those of its nodes that take part in the plan."""
         size, rate = candidate.load.size_bytes, candidate.load.bytes_per_s
         for node in candidate.replicas:
             if (held := self._held.get(node)) is not None:
@@ -127,13 +140,17 @@ class Planner:
             totals_of_leader[TRAFFIC] += rate * (len(candidate.replicas) - 1)
 
     def loads(self) -> tuple[NodeLoad, ...]:
-        """Of each node that takes part, after the steps so far."""
+        """Return the load of each node that takes part in the plan, after the steps so far."""
         return tuple(NodeLoad(node, *totals) for node, totals in self._totals.items())
 
     # --- choosing
 
     def next(self, threshold: float) -> PlannedMove | None:
-        """The step that evens out most for the bytes that it copies; None if none is worth it. The threshold is a share."""
+        """Plan and return the next move, or None if no move gains enough. `threshold` is a share of the average node's load.
+
+        Replicas that share a host or rack are separated first. Then the most unequal pair of nodes that has a useful move gets
+        the one that gains most for the bytes that it copies.
+        """
         while self._crowded:
             if (step := self._separated(self._crowded.pop())) is not None:
                 return step
@@ -150,10 +167,11 @@ class Planner:
         return None
 
     def _shares(self, amounts: Sequence[int]) -> Shares:
+        """Convert an amount for each goal to shares of the average node's load."""
         return [amount * scale for amount, scale in zip(amounts, self._scales, strict=True)]
 
     def _pairs(self, shares: Mapping[NodeId, Shares], threshold: float) -> list[tuple[NodeId, NodeId]]:
-        """Nodes between which a step can be worth it, the most different ones first."""
+        """Return the (source, destination) pairs whose loads differ by more than the threshold, the most unequal first."""
         found = []
         for source, mine in shares.items():
             for destination, theirs in shares.items():
@@ -165,7 +183,7 @@ class Planner:
     def _worth(
         self, candidate: Candidate, source: NodeId, destination: NodeId, differences: Sequence[float], threshold: float
     ) -> float:
-        """How much the step evens out for its cost; 0 if it is not allowed or not worth it."""
+        """Return the gain in balance of a move divided by its cost, or 0 if the move is not allowed or gains too little."""
         self.evaluated += 1
         if not self._may_go(candidate, source, destination):
             return 0.0
@@ -178,10 +196,12 @@ class Planner:
         return gain / (moved[DISK] + STEP_COST) if weight and gain >= threshold * weight else 0.0
 
     def _moved(self, candidate: Candidate, source: NodeId, destination: NodeId) -> Shares:
+        """Return the shares of load that a move would take from the source to the destination."""
         is_swap = destination in candidate.replicas
         return self._shares(candidate.leadership_weighs() if is_swap else candidate.weighs(source))
 
     def _may_go(self, candidate: Candidate, source: NodeId, destination: NodeId) -> bool:
+        """Return whether the partition's replica, or its leadership, may move from the source to the destination."""
         if not candidate.is_free:
             return False
         if destination in candidate.replicas:
@@ -189,21 +209,30 @@ class Planner:
         return self._moves_replicas and self._keeps_apart(candidate, source, destination)
 
     def _keeps_apart(self, candidate: Candidate, source: NodeId, destination: NodeId) -> bool:
+        """Return whether the destination is as far from the other replicas, by host and rack, as any node could be."""
         return self._places.is_apart(destination, [node for node in candidate.replicas if node != source])
 
     # --- hosts and racks
 
     def _all_crowded(self) -> list[Candidate]:
+        """Return the partitions whose replicas share a host or rack although another one is free."""
         held = dict.fromkeys(one for of_node in self._held.values() for one in of_node)
         return [one for one in held if self._crowded_node(one) is not None]
 
     def _crowded_node(self, candidate: Candidate) -> NodeId | None:
-        """A replica that shares its host or rack although another one is free: the last one, so that leaders stay."""
+        """Return a replica that shares its host or rack although another one is free, or None.
+
+        The last such replica is chosen, so that leaders stay.
+        """
         if not candidate.is_free:
             return None
         return next((node for node in reversed(candidate.replicas) if not self._keeps_apart(candidate, node, node)), None)
 
     def _separated(self, candidate: Candidate) -> PlannedMove | None:
+        """Plan a move of a replica that shares its host or rack to the least loaded suitable node.
+
+        Return None if there is none.
+        """
         source = self._crowded_node(candidate)
         if source is None:
             return None
@@ -223,12 +252,13 @@ class Planner:
         return f"racks: two replicas are in rack {place.rack}"
 
     def _burden(self, node: NodeId) -> float:
+        """Return the node's load as one number: the weighted sum of its shares."""
         return sum(w * share for w, share in zip(self._weights, self._shares(self._totals[node]), strict=True))
 
     # --- taking a step
 
     def _reason(self, candidate: Candidate, source: NodeId, destination: NodeId, shares: Mapping[NodeId, Shares]) -> str:
-        """The goal that gains most."""
+        """Return a sentence that explains a move by the goal that gains most from it."""
         moved = self._moved(candidate, source, destination)
         mine, theirs = shares[source], shares[destination]
         goal = max(range(len(GOALS)), key=lambda one: self._weights[one] * moved[one] * (mine[one] - theirs[one] - moved[one]))
@@ -236,6 +266,7 @@ class Planner:
         return f"{GOALS[goal]}: node {source} has {has:.0%} of the average, node {destination} has {other_has:.0%}"
 
     def _take(self, candidate: Candidate, source: NodeId, destination: NodeId, reason: str) -> PlannedMove:
+        """Apply a move to the planned replicas and loads, and return its description."""
         is_copied = destination not in candidate.replicas
         before = candidate.replicas
         for node in before:

@@ -1,7 +1,7 @@
 """The balancer of the active controller: a few steps of a plan (`balance.py`) at a time, until the nodes are even.
 
-A round begins if the nodes differ by more than a threshold, or if an administrator requests it, and ends at a smaller one. That a
-round is in progress, and which moves are its own, is in the settings of all brokers. So another controller continues the round.
+A round begins if the nodes differ by more than a threshold, or if an administrator requests it. It ends at a smaller threshold.
+The cluster-wide broker settings record that a round is in progress and which moves it began, so a new controller continues it.
 
 The loads are only in memory. A new controller waits until every node has reported its partitions.
 """
@@ -29,18 +29,22 @@ SHOWN_MAX = 1_000  # moves in one description
 
 
 class Balancer:
-    """Lives as long as the controller that owns it."""
+    """The part of the controller that collects load reports, and moves replicas and leaders until the nodes are even."""
 
     def __init__(self) -> None:
         self._loads = Loads()
 
     def report(self, draft: Draft, request: ReportLoads) -> Done:
-        """Raises BROKER_ID_NOT_REGISTERED, STALE_BROKER_EPOCH or INVALID_REQUEST."""
+        """Store a broker's report of its partitions' sizes and traffic.
+
+        Raises BROKER_ID_NOT_REGISTERED, STALE_BROKER_EPOCH or INVALID_REQUEST.
+        """
         draft.registered(request.node_id, request.broker_epoch)
         self._loads.note(request, draft.image)
         return Done()
 
     def describe(self, draft: Draft) -> DescribeBalanceReply:
+        """Return the balancer's status, the moves that it would make, and the nodes' loads before and after them."""
         config = balance_config(draft.image, draft.config.broker_defaults)
         waits_for = self._waits_for(draft.image)
         planner = Planner(draft.image, self._loads.by_partition(), config.weights)
@@ -63,6 +67,7 @@ class Balancer:
         )
 
     def _waits_for(self, image: Image) -> str:
+        """Return why balancing must wait (an unhealthy cluster or a missing load report), or an empty string."""
         if reason := unrest(image):
             return reason
         silent = [node for node in sorted(image.brokers) if node not in self._loads.reports]
@@ -71,7 +76,7 @@ class Balancer:
     # --- moving replicas
 
     def continue_round(self, draft: Draft) -> bool | None:
-        """Take the next steps. Returns whether replicas are moving, or None if the balancer is off."""
+        """Start the next moves of a balancing round. Return whether the round has more to do, or None if the balancer is off."""
         config = balance_config(draft.image, draft.config.broker_defaults)
         if not (config.moves_data or config.is_running):
             return None
@@ -97,7 +102,7 @@ class Balancer:
     # --- leaders
 
     def spread_leaders(self, draft: Draft) -> None:
-        """Other in-sync replicas are preferred, and lead, if few nodes lead most partitions."""
+        """Even out leadership by making other in-sync replicas the preferred and actual leaders. No data is copied."""
         config = balance_config(draft.image, draft.config.broker_defaults)
         if not config.spreads_leaders or unrest(draft.image):
             return
@@ -117,7 +122,7 @@ class Balancer:
 
 
 def unrest(image: Image) -> str:
-    """Why no replica should move now: the first reason, or nothing."""
+    """Return the first reason why no replica should move now, such as a node that is down, or an empty string."""
     for node, broker in sorted(image.brokers.items()):
         if broker.fenced or broker.in_shutdown:
             return f"node {node} is {'stopping' if broker.in_shutdown else 'down'}"
@@ -134,7 +139,7 @@ def unrest(image: Image) -> str:
 
 
 def _taken(draft: Draft, step: PlannedMove) -> Sequence[str]:
-    """Begin the step. Returns the entry of the move, if it copies a replica."""
+    """Start a planned move. Return its entry `topic-partition:node` if it copies a replica, and no entry otherwise."""
     state = draft.image.partition(step.topic, step.partition)
     assert state is not None and state.replicas == step.replicas, (state, step)
     if set(step.target) == set(step.replicas):
@@ -151,7 +156,10 @@ def _taken(draft: Draft, step: PlannedMove) -> Sequence[str]:
 
 
 def _moved_by(image: Image, entry: str) -> tuple[str, PartitionState] | None:
-    """The partition, if it still moves to the node of the entry: an administrator may have replaced the move."""
+    """Return the topic and state of the partition in an entry `topic-partition:node`, if it still moves to that node.
+
+    Return None otherwise: the move has ended, or an administrator has replaced it.
+    """
     name, _, node = entry.rpartition(":")
     topic, _, partition = name.rpartition("-")
     state = image.partition(topic, int(partition))
@@ -163,7 +171,7 @@ def _is_moving(image: Image, entry: str) -> bool:
 
 
 def on_changed_round(draft: Draft, before: Image) -> None:
-    """If an administrator has ended the round or the continuous balance, cancel the moves that are in progress."""
+    """Cancel the balancer's moves if an administrator has just ended the round or switched off continuous balancing."""
     old, new = (balance_config(image, draft.config.broker_defaults) for image in (before, draft.image))
     if (old.is_running and not new.is_running) or (old.moves_data and not new.moves_data):
         for topic, state in filter(None, (_moved_by(draft.image, entry) for entry in old.moving)):

@@ -1,6 +1,6 @@
-"""Nodes are drained and decommissioned: their leaderships go to others at once, their replicas a few at a time.
+"""Moves leadership away from drained nodes at once, and replicas away from decommissioned nodes a few at a time.
 
-The plan is nothing but the image: the lists of nodes, and the moves in progress. So any controller continues what another one
+All of the state is in the image: the lists of nodes, and the moves in progress. So any controller continues what another one
 has begun. A replica leaves a node when its successor is in sync, as in every move (`reassignment.py`), and so a partition never
 has fewer replicas than before. The exception is a tenant's partition with more replicas than nodes remain.
 """
@@ -26,7 +26,10 @@ ENOUGH_REPLICAS = 3  # a tenant that has chosen more cannot keep the cluster fro
 
 
 def on_changed_lists(draft: Draft, before: Image) -> None:
-    """Leaderships follow the new lists. Raises INVALID_REQUEST or, for a decommission that could not end, POLICY_VIOLATION."""
+    """Check a change of the lists of drained and decommissioned nodes, and move leadership accordingly.
+
+    Raises INVALID_REQUEST for an unknown node, and POLICY_VIOLATION for a decommission that could never finish.
+    """
     old, new = drained_nodes(before), drained_nodes(draft.image)
     if unknown := sorted(new - old - set(draft.image.brokers)):
         raise ClusterError(ErrorCode.invalid_request, f"broker {unknown[0]} is not registered")
@@ -42,7 +45,7 @@ def on_changed_lists(draft: Draft, before: Image) -> None:
 
 
 def _check_room(draft: Draft) -> None:
-    """Each partition needs as many other nodes as it has replicas. Raises POLICY_VIOLATION."""
+    """Raise POLICY_VIOLATION if a decommission would leave fewer nodes than an affected partition needs for its replicas."""
     gone = decommissioned_nodes(draft.image)
     others = len(set(draft.image.brokers) - gone)
     for topic, state in draft.partitions():
@@ -55,12 +58,13 @@ def _check_room(draft: Draft) -> None:
 
 
 def _may_shrink(image: Image, topic: str, node_count: int) -> bool:
+    """Return whether the topic belongs to a tenant and may be reduced to `node_count` replicas."""
     tenant = tenants_of(image).owner(topic)
     return tenant is not None and node_count >= max(ENOUGH_REPLICAS, tenant.numbers.get(REPLICAS_MIN, 1))
 
 
 def _fitting(image: Image, topic: str, replicas: Replicas, gone: frozenset[NodeId]) -> Replicas:
-    """Without the replicas on decommissioned nodes for which no node remains, if the topic may lose them."""
+    """Return the replicas without those on decommissioned nodes for which no other node remains, if the topic may shrink."""
     others = len(set(image.brokers) - gone)
     if len(replicas) <= others or not _may_shrink(image, topic, others):
         return replicas
@@ -71,7 +75,7 @@ def _fitting(image: Image, topic: str, replicas: Replicas, gone: frozenset[NodeI
 def evacuate(draft: Draft, moves_max: int) -> bool:
     """Begin to move replicas away from decommissioned nodes, so that at most `moves_max` moves are in progress.
 
-    Returns whether any is. Moves that wait for a node that is down do not count, so that they do not delay the others.
+    Return whether any move is in progress. Moves that wait for a node that is down do not count, so they delay no others.
     """
     gone = decommissioned_nodes(draft.image)
     held = _held_by(draft.image, gone) if gone else []
@@ -91,7 +95,7 @@ def evacuate(draft: Draft, moves_max: int) -> bool:
 
 
 def _held_by(image: Image, nodes: frozenset[NodeId]) -> list[tuple[str, PartitionState]]:
-    """Partitions with a replica on these nodes, in a fixed order. Few are, so only those are sorted."""
+    """Return the partitions with a replica on one of these nodes, sorted. They are few, so they are filtered before sorting."""
     found = [
         (name, state)
         for name, topic in image.topics.items()
@@ -102,16 +106,21 @@ def _held_by(image: Image, nodes: frozenset[NodeId]) -> list[tuple[str, Partitio
 
 
 def _is_copying(draft: Draft, state: PartitionState) -> bool:
+    """Return whether the partition has a move that can make progress: it has a leader, and its new replicas are live."""
     return state.is_moving and state.leader != NO_LEADER and all(draft.may_lead(node) for node in state.adding)
 
 
 def _can_begin(state: PartitionState, gone: frozenset[int]) -> bool:
-    """An administrator's move comes first, unless it brings a replica to a decommissioned node."""
+    """Return whether a move of this partition away from decommissioned nodes is needed and can start now.
+
+    A move in progress has priority, unless it adds a replica on a decommissioned node.
+    """
     is_free = not state.is_moving or not gone.isdisjoint(state.adding)
     return is_free and state.leader != NO_LEADER and not gone.isdisjoint(state.target)
 
 
 def _loads(draft: Draft, topics: set[str]) -> dict[str, Load]:
+    """Count, for each of these topics, the leaders and replicas that each broker will have after the current moves."""
     loads: dict[str, Load] = defaultdict(Load)
     for topic in sorted(topics):
         for _, state in draft.partitions(topic):

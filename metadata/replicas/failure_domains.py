@@ -15,12 +15,14 @@ from ..image import Broker
 
 
 class FailureDomain(Value, frozen=True):
+    """The host and rack of one node."""
+
     host: str | NodeId  # the node itself if it has no such setting
     rack: str | None
 
 
 class FailureDomains:
-    """Of some nodes of one image."""
+    """The hosts and racks of a set of brokers, for choosing nodes that are unlikely to fail together."""
 
     def __init__(self, brokers: Mapping[NodeId, Broker]) -> None:
         self._of = {node: FailureDomain(broker.host or node, broker.rack) for node, broker in brokers.items()}
@@ -30,17 +32,17 @@ class FailureDomains:
         self.are_equal = len(self._racks) <= 1 and len(self._hosts) == len(self._of)  # it does not matter which nodes are chosen
 
     def __getitem__(self, node: NodeId) -> FailureDomain:
-        """A replica may be on a node that is not registered any more."""
+        """Return a node's host and rack. An unknown node, such as an unregistered one, is its own host without a rack."""
         return self._of.get(node) or FailureDomain(node, None)
 
     def apart(self, nodes: Sequence[NodeId], chosen: Collection[NodeId]) -> Sequence[NodeId]:
-        """Those of `nodes` that share least with the chosen ones."""
+        """Return the `nodes` that are farthest from the chosen ones: on another host if possible, and then in another rack."""
         hosts, racks = self._used(chosen)
         others = [node for node in nodes if self[node].host not in hosts] or nodes
         return [node for node in others if self[node].rack not in racks] or others
 
     def on_other_hosts(self, nodes: Sequence[NodeId], chosen: Collection[NodeId]) -> Sequence[NodeId]:
-        """Those of `nodes` that share no host with the chosen ones."""
+        """Return those of `nodes` that share no host with the chosen ones."""
         hosts, _ = self._used(chosen)
         return [node for node in nodes if self[node].host not in hosts]
 
@@ -49,7 +51,7 @@ class FailureDomains:
         return len(self._hosts)
 
     def is_apart(self, node: NodeId, chosen: Collection[NodeId]) -> bool:
-        """Whether none of all nodes shares less with the chosen ones than this one."""
+        """Return whether `node` is as far from the chosen nodes, by host and then by rack, as any known node is."""
         if self.are_equal:
             return True
         place, (hosts, racks) = self[node], self._used(chosen)
@@ -61,5 +63,6 @@ class FailureDomains:
         return not any(one.rack not in racks and (shares_host or one.host not in hosts) for one in self._all)
 
     def _used(self, nodes: Collection[NodeId]) -> tuple[set[str | NodeId], set[str | None]]:
+        """Return the hosts and the racks of these nodes."""
         places = [self[node] for node in nodes]
         return {place.host for place in places}, {place.rack for place in places}

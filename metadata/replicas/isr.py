@@ -1,4 +1,4 @@
-"""ISRs as leaders propose them, and replicas that find themselves damaged."""
+"""The controller's decisions on ISR changes that leaders propose, and on replicas that report damage."""
 
 from dataclasses import replace
 from functools import partial
@@ -18,7 +18,10 @@ Accepted = dict[tuple[str, int], tuple[str, PartitionState, frozenset[NodeId]]]
 
 
 def alter_isr(draft: Draft, request: AlterIsr) -> AlterIsrReply:
-    """Raises BROKER_ID_NOT_REGISTERED or STALE_BROKER_EPOCH; each partition has a result of its own."""
+    """Check and apply a leader's proposed ISR changes, and return a result for each partition.
+
+    Raises BROKER_ID_NOT_REGISTERED or STALE_BROKER_EPOCH.
+    """
     draft.registered(request.node_id, request.broker_epoch)
     accepted: Accepted = {}
     refusals = [draft.attempt(partial(_accept, draft, request.node_id, one, accepted)) for one in request.partitions]
@@ -31,6 +34,7 @@ def alter_isr(draft: Draft, request: AlterIsr) -> AlterIsrReply:
 
 
 def _accept(draft: Draft, node_id: NodeId, proposal: IsrProposal, accepted: Accepted) -> None:
+    """Validate one proposed ISR and add it to `accepted`. Raises ClusterError to refuse it."""
     topic, state = _find(draft, proposal.topic_id, proposal.partition)
     where = f"{topic}-{proposal.partition}"
     if (topic, proposal.partition) in accepted:
@@ -52,6 +56,7 @@ def _result(draft: Draft, proposal: IsrProposal, refusal: ClusterError | None) -
 
 
 def _find(draft: Draft, topic_id: UUID, partition: int) -> tuple[str, PartitionState]:
+    """Return the topic name and state of a partition. Raises UNKNOWN_TOPIC_ID or UNKNOWN_TOPIC_OR_PARTITION."""
     topic = draft.image.topic_names.get(topic_id)
     if topic is None:
         raise ClusterError(ErrorCode.unknown_topic_id, f"there is no topic with id {topic_id}")
@@ -62,6 +67,7 @@ def _find(draft: Draft, topic_id: UUID, partition: int) -> tuple[str, PartitionS
 
 
 def _check_epochs(where: str, node_id: NodeId, proposal: IsrProposal, state: PartitionState) -> None:
+    """Raise ClusterError unless the proposal comes from the current leader, in the current leader and partition epochs."""
     seen, held = proposal.leader_epoch, state.leader_epoch
     if seen != held:
         code = ErrorCode.fenced_leader_epoch if seen < held else ErrorCode.unknown_leader_epoch
@@ -94,6 +100,7 @@ def _check_members(draft: Draft, where: str, proposal: IsrProposal, state: Parti
 
 
 def _check_new_member(draft: Draft, where: str, member: NodeId, epoch: BrokerEpoch) -> None:
+    """Raise INELIGIBLE_REPLICA if a replica that joins the ISR is not live, or has registered again since (KIP-903)."""
     if not draft.may_lead(member):
         raise ClusterError(ErrorCode.ineligible_replica, f"{where}: replica {member} is fenced or shutting down")
     held = draft.image.brokers[member].broker_epoch
@@ -105,7 +112,9 @@ def _check_new_member(draft: Draft, where: str, member: NodeId, epoch: BrokerEpo
 
 
 def report_damage(draft: Draft, request: ReportDamage) -> ReportDamageReply:
-    """Take a damaged replica for incomplete, if another is complete; one in doubt, if another leads.
+    """Remove a replica that reports damage from the ISR and the ELR, unless it is their only member.
+
+    A replica that reports only a torn tail is removed once another replica leads or has a better log (`torn_tails.py`).
 
     Raises BROKER_ID_NOT_REGISTERED, STALE_BROKER_EPOCH, UNKNOWN_TOPIC_ID, UNKNOWN_TOPIC_OR_PARTITION or, from a broker that
     holds no replica, INVALID_REQUEST.

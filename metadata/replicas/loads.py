@@ -19,6 +19,8 @@ SAMPLES_MAX = 30  # of traffic that count, some five minutes
 
 
 class _Load(NamedTuple):
+    """The last reported size of one partition, and its average write rate over `samples` reports."""
+
     size: int = 0
     bytes_per_s: float = 0.0
     samples: int = 0
@@ -26,14 +28,17 @@ class _Load(NamedTuple):
 
 
 class Loads:
-    """Owned by the balancer."""
+    """The balancer's table of the size and average write rate of each partition, built from the leaders' reports."""
 
     def __init__(self) -> None:
-        self.reports = Counter[NodeId]()  # complete ones
+        self.reports = Counter[NodeId]()  # the number of complete reports from each node
         self._loads: dict[tuple[UUID, int], _Load] = {}
 
     def note(self, report: ReportLoads, image: Image) -> None:
-        """Raises INVALID_REQUEST if it continues reports that another controller has received."""
+        """Update the sizes and average write rates from a broker's report.
+
+        Raises INVALID_REQUEST if the report has only changes, and this controller has no complete report from the broker.
+        """
         node_id, number = report.node_id, self.reports[report.node_id] + 1
         if report.only_changes and number == 1:
             raise ClusterError(ErrorCode.invalid_request, f"node {node_id} has not reported all its partitions yet")
@@ -51,10 +56,11 @@ class Loads:
             self._loads = {key: load for key, load in self._loads.items() if key[0] in image.topic_names}
 
     def by_partition(self) -> dict[tuple[UUID, int], PartitionLoad]:
+        """Return the size and average write rate of each reported partition, by topic id and partition number."""
         return {key: PartitionLoad(load.size, round(self._traffic(load)[0])) for key, load in self._loads.items()}
 
     def _traffic(self, load: _Load) -> tuple[float, int]:
-        """The average and the number of samples, with those that the leader has left out."""
+        """Return a partition's average write rate and number of samples, counting reports that omitted it as zero traffic."""
         if load.idle_since is None:
             return load.bytes_per_s, load.samples
         node_id, number = load.idle_since

@@ -1,14 +1,25 @@
-"""On which brokers the replicas of new partitions go.
+"""Chooses the brokers for the replicas of new partitions. The same image always gives the same placement.
 
-Per topic, leaders are spread evenly (the counts of any two live brokers differ by at most one), then replicas (without racks and
-hosts: by at most two); the replicas of a partition stand on as many hosts and racks as there are (`failure_domains.py`). Ties
-go to the broker that shares the fewest partitions with the leader, then to the least busy one in the whole cluster. Of the
-followers that comes first, and so leads when the leader dies, who is first behind this leader least often: a broker's death does
-not burden one neighbour with all it led. Deterministic: equal images place alike.
+The rules for each topic:
 
-Leaders are live. Followers may be fenced brokers where there are not enough live ones, or none on another host or rack, as in
-Kafka: one that is down for an hour must not keep anybody from creating topics; it gets its replicas when it is back. Brokers that
-are stopping or drained follow too, if two replicas would otherwise share a host: the restart of a machine must leave no trace.
+- Leaders are spread evenly: the counts of any two live brokers differ by at most one.
+- The replicas of a partition are on as many hosts and racks as possible (`failure_domains.py`).
+- Replicas are spread evenly: without racks and hosts, the counts differ by at most two. Ties go to the broker that shares the
+  fewest partitions with the leader, and then to the one with the fewest replicas in the cluster.
+- The first follower, the *heir*, takes over when the leader fails. It is the follower that is this leader's heir least often, so
+  that a failure does not move all of a broker's leaderships to one other broker.
+
+Example with an empty cluster of brokers 1, 2, 3, and a topic with three partitions of two replicas:
+
+    partition   leader                                       follower
+    0           1: all are equal, so the lowest id           2: the lowest id again
+    1           3: leads nothing, fewer replicas than 2      1: follows nothing, unlike 2
+    2           2: the only one that leads nothing           3: follows nothing, unlike 1
+
+Leaders are always live. A follower may be a fenced broker if there are too few live ones, or none on another host or rack, as in
+Kafka. So a broker that is down does not block the creation of topics; it gets its replicas when it returns. Stopping or drained
+brokers also become followers if two replicas would otherwise share a host: the restart of a machine must not have a lasting
+effect on the placement.
 """
 
 from collections import Counter
@@ -25,7 +36,7 @@ Replicas = tuple[int, ...]
 
 
 class Placer:
-    """Lives for one request. Remembers what it has placed."""
+    """The chooser of brokers for new replicas during one request. Each choice takes the earlier ones into account."""
 
     def __init__(self, image: Image) -> None:
         usable = {node: broker for node, broker in sorted(image.brokers.items()) if broker.fenced or not broker.in_shutdown}
@@ -42,7 +53,7 @@ class Placer:
 
     @property
     def broker_count(self) -> int:
-        """Brokers that can take replicas: the greatest replication factor that can be placed. None while nobody could lead."""
+        """The number of brokers that can take replicas, which is the highest possible replication factor. 0 if none is live."""
         return len(self._usable) if self._live else 0
 
     @property
@@ -50,7 +61,7 @@ class Placer:
         return self._places.host_count
 
     def place(self, existing: Iterable[Replicas], count: int, replication_factor: int) -> list[Replicas]:
-        """Replicas, the preferred leader first, for `count` more partitions of a topic that has the existing ones."""
+        """Return the replicas, preferred leader first, for `count` new partitions of a topic with the `existing` partitions."""
         assert 1 <= replication_factor <= self.broker_count, (replication_factor, self.broker_count)
         topic = Load()
         for replicas in existing:
@@ -67,9 +78,9 @@ class Placer:
         return placed
 
     def substitute(self, topic: "Load", replicas: Replicas, gone: Collection[int]) -> Replicas | None:
-        """The replicas of a partition, with another live node in the place of each that is gone; None if there are too few.
+        """Return a partition's replicas with each node in `gone` replaced by another live node, and update the load counts.
 
-        Also None while the only free host is down.
+        Return None if there are too few nodes, or while the only free host is down.
         """
         placed, kept = list(replicas), [node for node in replicas if node not in gone]
         for place, node in enumerate(replicas):
@@ -89,7 +100,10 @@ class Placer:
         return tuple(placed)
 
     def _successors(self, replicas: Replicas, kept: Sequence[NodeId]) -> Sequence[NodeId]:
-        """Live nodes that can take a replica. Drained ones count only if two replicas would otherwise share a host."""
+        """Return the live nodes that can replace a replica.
+
+        Drained ones count only if two replicas would otherwise share a host.
+        """
         free = [node for node in self._live if node not in self._drained and node not in (*replicas, *kept)]
         if not free or self._places.on_other_hosts(free, kept):
             return free
@@ -97,13 +111,17 @@ class Placer:
         return [node for node in apart if node in self._live] if apart else free
 
     def _repeated(self, even: list[Replicas], count: int) -> list[Replicas]:
-        """What has raised the costs of all brokers alike changes no choice: `_next` would choose the same again."""
+        """Place `count` more partitions by repeating a sequence of placements that loads all brokers equally.
+
+        Such a sequence raises all costs alike, so `_next` would choose the same again.
+        """
         repeated = list(islice(cycle(even), count))
         for replicas, times in Counter(repeated).items():
             self._cluster.count(replicas, times)
         return repeated
 
     def _next(self, topic: "Load", replication_factor: int) -> Replicas:
+        """Choose the replicas of one more partition: the leader first, and then the followers in order of succession."""
         replicas = [min(self._undrained(self._live), key=lambda node: self._leader_cost(topic, node))]
         while len(replicas) < replication_factor:
             leader = replicas[0]
@@ -112,7 +130,7 @@ class Placer:
         return (leader, *sorted(followers, key=lambda node: self._heir_cost(topic, leader, node)))
 
     def _followers(self, chosen: list[int]) -> Sequence[int]:
-        """Who can be next: on a host and a rack of its own, if there is one."""
+        """Return the candidates for the next follower: brokers on a host and rack that `chosen` does not use, if any."""
         free = self._undrained([node for node in self._usable if node not in chosen])
         if self._places.are_equal:
             return free
@@ -122,15 +140,17 @@ class Placer:
         return self._places.apart(self._places.on_other_hosts(self._staying, chosen), chosen) or best
 
     def _undrained(self, nodes: Sequence[NodeId]) -> Sequence[int]:
-        """Those that are not drained; all if every one is."""
+        """Return the nodes that are not drained, or all of them if every one is drained."""
         return [node for node in nodes if node not in self._drained] or nodes
 
     def _leader_cost(self, topic: "Load", node: NodeId) -> tuple[int, ...]:
+        """Return the sort key of a node as a partition's leader. The lowest key wins."""
         cluster = self._cluster
         return topic.leaders[node], topic.replicas[node], cluster.leaders[node], cluster.replicas[node], node
 
     def _follower_cost(self, topic: "Load", leader: NodeId, node: NodeId) -> tuple[int, ...]:
-        # Followed partitions are counted apart from led ones: who has not yet led in this round is going to.
+        """Return the sort key of a node as a follower of `leader`. The lowest key wins."""
+        # Count only followed partitions: a broker that has not become a leader in this round yet soon will.
         cluster = self._cluster
         follows = topic.replicas[node] - topic.leaders[node]
         return (
@@ -143,11 +163,12 @@ class Placer:
         )
 
     def _heir_cost(self, topic: "Load", leader: NodeId, node: NodeId) -> tuple[int, ...]:
+        """Return the sort key of a follower as the successor of `leader`. The lowest key comes first in the replica list."""
         return node not in self._live or node in self._drained, topic.heirs[leader, node], self._cluster.heirs[leader, node]
 
 
 class Load:
-    """What brokers hold: of one topic, or of all."""
+    """Counts of the leaders, replicas and leader-follower pairs on each broker, for one topic or the whole cluster."""
 
     def __init__(self) -> None:
         self.leaders: Counter[int] = Counter()
@@ -156,6 +177,7 @@ class Load:
         self.heirs: Counter[Replicas] = Counter()  # (preferred leader, first follower), if there is one
 
     def count(self, replicas: Replicas, times: int = 1) -> None:
+        """Add `times` partitions with these replicas to the counts."""
         leader = replicas[0]
         self.leaders[leader] += times
         self.replicas[leader] += times
@@ -165,11 +187,11 @@ class Load:
             self.pairs[leader, follower] += times
 
     def is_even(self, nodes: Sequence[NodeId]) -> bool:
-        """Whether each count is the same for all these brokers, and for all pairs of them."""
+        """Return whether each count is the same for all these brokers, and for all pairs of them."""
         if any(len({counts[node] for node in nodes}) > 1 for counts in (self.leaders, self.replicas)):
             return False
         return all(len({counts[pair] for pair in permutations(nodes, 2)}) <= 1 for counts in (self.pairs, self.heirs))
 
     def discount(self, replicas: Replicas) -> None:
-        """Take back what `count` has counted."""
+        """Subtract one partition with these replicas from the counts."""
         self.count(replicas, -1)

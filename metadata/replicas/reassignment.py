@@ -1,12 +1,16 @@
-"""Partitions move to other brokers while they are written and read (KIP-455).
+"""Moves the replicas of a partition to other brokers while clients write and read it (KIP-455).
 
-    replicas   1 2 3       move to 3 4 5       3 4 5 1 2           all of 3 4 5 in sync      3 4 5
-    adding                 ------------->      4 5                 --------------------->
-    removing                                   1 2
+Example of a move from 1 2 3 to 3 4 5:
 
-The new replicas are added and fetch from the leader like any follower. The change of the ISR with which the last of them
-comes in ends the move (`elections.completed`): in the same record the old ones go, and one of the new leads if the leader was
-among the old. Who leads and who is in sync follows the same rules as ever in between, whatever becomes of the brokers.
+    event          replicas    adding   removing   ISR       leader
+    start          1 2 3       -        -          1 2 3     1
+    `move`         3 4 5 1 2   4 5      1 2        1 2 3     1
+    4 catches up   3 4 5 1 2   4 5      1 2        1 2 3 4   1
+    5 catches up   3 4 5       -        -          3 4 5     3
+
+The new replicas fetch from the leader like any follower. The ISR change that adds the last target replica ends the move
+(`elections.completed`). The same record removes the old replicas, and elects a new leader if the leader was one of them. During
+the move, elections and ISR changes follow the usual rules, also if brokers fail.
 """
 
 from dataclasses import replace
@@ -24,7 +28,7 @@ NAME_SHOWN = 249
 
 
 def alter_reassignments(draft: Draft, request: AlterReassignments) -> AlterReassignmentsReply:
-    """Each partition has a result of its own."""
+    """Start, replace or cancel the requested reassignments, and return a result for each partition."""
     fixed_factor = not request.allow_replication_factor_change
     return AlterReassignmentsReply(tuple(_result(draft, wanted, fixed_factor=fixed_factor) for wanted in request.partitions))
 
@@ -54,7 +58,7 @@ def _alter(draft: Draft, wanted: Reassignment, *, fixed_factor: bool) -> None:
 
 
 def _check_target(draft: Draft, wanted: Reassignment, target: tuple[int, ...]) -> None:
-    """Raises INVALID_REPLICA_ASSIGNMENT."""
+    """Raise INVALID_REPLICA_ASSIGNMENT if the target is empty, or names an unregistered broker or a broker twice."""
     where = f"{wanted.topic}-{wanted.partition}"
     if not target:
         raise ClusterError(ErrorCode.invalid_replica_assignment, f"{where}: no replicas are named; the least is one")
@@ -66,7 +70,10 @@ def _check_target(draft: Draft, wanted: Reassignment, target: tuple[int, ...]) -
 
 
 def move(draft: Draft, topic: str, state: PartitionState, target: tuple[int, ...]) -> None:
-    """Another move that is under way is replaced: what it has brought goes, unless it is all that is complete."""
+    """Start to move a partition to the `target` replicas, replacing any move in progress.
+
+    Replicas that the replaced move has added and `target` lacks are dropped at once, unless no complete replica would remain.
+    """
     original = state.original if _holders_within(state, {*state.original, *target}) else state.replicas
     moving = replace(
         state,
@@ -78,7 +85,10 @@ def move(draft: Draft, topic: str, state: PartitionState, target: tuple[int, ...
 
 
 def cancel(draft: Draft, topic: str, state: PartitionState) -> None:
-    """Raises NO_REASSIGNMENT_IN_PROGRESS, or INVALID_REPLICA_ASSIGNMENT where only what came with the move is complete."""
+    """Cancel a partition's reassignment, and restore its original replicas.
+
+    Raises NO_REASSIGNMENT_IN_PROGRESS, or INVALID_REPLICA_ASSIGNMENT if that needs an unclean election which the topic forbids.
+    """
     where = f"{topic}-{state.partition}"
     if not state.is_moving:
         raise ClusterError(ErrorCode.no_reassignment_in_progress, f"{where} is not being moved")
@@ -94,13 +104,13 @@ def cancel(draft: Draft, topic: str, state: PartitionState) -> None:
 
 
 def _holders_within(state: PartitionState, replicas: set[NodeId]) -> bool:
-    """Would somebody who is complete remain among these? True also if nobody is to begin with."""
+    """Return whether `replicas` includes a member of the ISR, or of the ELR if the ISR is empty. True also if both are empty."""
     holders = set(state.isr or state.elr)
     return not holders or bool(holders & replicas)
 
 
 def _among_replicas(draft: Draft, topic: str, state: PartitionState) -> PartitionState:
-    """Only replicas are in sync or eligible; the least ISR may be another one now."""
+    """Return the state with its ISR and ELR limited to its replicas, and the ELR updated for the new minimum ISR size."""
     among = replace(
         state,
         isr=tuple(node for node in state.isr if node in state.replicas),

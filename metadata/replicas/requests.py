@@ -1,4 +1,4 @@
-"""What brokers report for the balance of the cluster, and what the controller says about it.
+"""The balancer's requests and replies: load reports of brokers, and the description of the balance.
 
 `proto/controller.proto` has a message of the same name and fields for each.
 """
@@ -13,7 +13,7 @@ UNKNOWN = -1
 
 @dataclass(frozen=True, slots=True)
 class TopicLoads:
-    """One entry of each tuple per partition."""
+    """The sizes and write rates of some partitions of one topic, as parallel tuples with one entry per partition."""
 
     topic_id: UUID
     partitions: tuple[int, ...]
@@ -23,7 +23,7 @@ class TopicLoads:
 
 @dataclass(frozen=True, slots=True)
 class ReportLoads:
-    """A broker reports the partitions that it leads. The controller keeps this in memory only."""
+    """A broker's report of the sizes and write rates of the partitions that it leads. The controller keeps it in memory only."""
 
     node_id: NodeId
     broker_epoch: BrokerEpoch
@@ -34,12 +34,15 @@ class ReportLoads:
 
 @dataclass(frozen=True, slots=True)
 class DescribeBalance:
-    """Describe the balance, and plan what would improve it, without any change."""
+    """A request for the nodes' loads and the moves that would balance them. It changes nothing."""
 
 
 @dataclass(frozen=True, slots=True)
 class NodeLoad:
-    """What a node has. A leader's traffic is what it receives from producers and sends to followers."""
+    """The replicas, leaders, bytes on disk and traffic of one node.
+
+    A leader's traffic is what it receives from producers and sends to followers.
+    """
 
     node_id: NodeId
     replicas: int
@@ -50,7 +53,10 @@ class NodeLoad:
 
 @dataclass(frozen=True, slots=True)
 class PlannedMove:
-    """`target` has either one node in the place of another, or the same nodes with another one first: the preferred leader."""
+    """One step of a balancing plan, which moves a replica or the leadership of a partition.
+
+    `target` is `replicas` with one node replaced, or the same nodes with another preferred leader first.
+    """
 
     topic: str
     partition: int
@@ -62,12 +68,15 @@ class PlannedMove:
 
 @dataclass(frozen=True, slots=True)
 class DescribeBalanceReply:
-    """`waits_for` is the reason why nothing can be moved now, or empty. `is_complete`: the plan has no more moves than these."""
+    """The balancer's status, its planned moves, and the nodes' loads before and after them.
+
+    `waits_for` is the reason why nothing can move now, or empty. `is_complete` means that `moves` is the whole plan.
+    """
 
     is_continuous: bool
     is_running: bool
     waits_for: str
-    moving: tuple[str, ...]  # topic-partition
+    moving: tuple[str, ...]  # the balancer's moves in progress, each as topic-partition:node
     before: tuple[NodeLoad, ...]
     after: tuple[NodeLoad, ...]
     moves: tuple[PlannedMove, ...]
