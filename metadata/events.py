@@ -1,11 +1,11 @@
-"""What the controller decided and why, from the metadata log: `quorumlog cluster events`.
+"""Derives readable events from the metadata log for `quorumlog cluster events`: what the controller decided, and why.
 
 A node keeps the last entries that it has applied, each with the image before it. Images share almost everything, so an entry
 costs little. Events are made from them when they are requested: nothing is written, applying an entry costs nothing more, and all
 nodes make the same events.
 
-The log contains what was decided, and not why. The reason follows from the image: a leader that is fenced was replaced because of
-that.
+The log contains what was decided, and not why. The reason is inferred from the image: for example, if the old leader is fenced,
+that is why it was replaced.
 """
 
 from collections import Counter, deque
@@ -56,7 +56,7 @@ SHOWN_KEYS = BROKER_SETTINGS.keys() | TOPIC_SETTINGS.keys() | GROUP_SETTINGS.key
 
 
 class Event(Value, frozen=True):
-    """One thing that happened. `kind` is leader, in-sync, node, topic, setting, move or voters."""
+    """One change in the cluster, described for an operator. `kind` is leader, in-sync, node, topic, setting, move or voters."""
 
     kind: str
     what: str
@@ -68,7 +68,7 @@ class Event(Value, frozen=True):
 
 
 class Voters(Value, frozen=True):
-    """A change of the voters, which are in the log beside the metadata."""
+    """A change of the metadata quorum's voters. The log stores such changes beside the metadata records."""
 
     before: tuple[NodeId, ...]
     after: tuple[NodeId, ...]
@@ -77,6 +77,8 @@ class Voters(Value, frozen=True):
 
 
 class Entry(Value, frozen=True):
+    """One entry of the metadata log in the event history, with the image from before it was applied."""
+
     index: int
     time_ms: int  # 0: not known
     before: Image
@@ -84,7 +86,10 @@ class Entry(Value, frozen=True):
 
 
 class Page(Value, frozen=True):
-    """`next_index` continues it. `first_time_ms` is the time of the oldest entry that the node knows; 0: not known."""
+    """One page of cluster events, each with the log entry that caused it.
+
+    The next page starts at `next_index`. `first_time_ms` is the time of the oldest entry that the node has, or 0 if unknown.
+    """
 
     events: tuple[tuple[Entry, Event], ...]
     next_index: int
@@ -93,14 +98,17 @@ class Page(Value, frozen=True):
 
 
 class History:
-    """The last entries of the metadata log. Owned by the node's view of the cluster."""
+    """A bounded buffer of the latest metadata log entries, from which cluster events are derived. The cluster view owns it."""
 
     def __init__(self) -> None:
         self._entries: deque[Entry] = deque()
         self._records = 0
 
     def on_image(self, old: Image, image: Image, records: tuple[Record, ...] | None) -> None:
-        """None: a snapshot has replaced the image, and what happened before is not known."""
+        """Store the records of an applied entry, except those that cause no events.
+
+        `records` None means that a snapshot has replaced the image. Then the history is cleared.
+        """
         if records is None:
             self._entries.clear()
             self._records = 0
@@ -117,7 +125,7 @@ class History:
             self._records -= _size(self._entries.popleft())
 
     def page(self, from_index: int) -> Page:
-        """The events of the entries from this index on, as many as one answer takes."""
+        """Return one page of events, from the log entries at and after `from_index`."""
         first = self._entries[0].time_ms if self._entries else 0
         events: list[tuple[Entry, Event]] = []
         for entry in self._entries:
@@ -130,16 +138,17 @@ class History:
 
 
 def _without_access(image: Image) -> Image:
-    """Deleted tokens and users would stay in memory."""
+    """Return the image without its access data, so that the history keeps no deleted tokens and users in memory."""
     return replace(image, access=NO_ACCESS)
 
 
 def _size(entry: Entry) -> int:
+    """Return the number of records in an entry. A change of the voters counts as one."""
     return 1 if isinstance(entry.content, Voters) else len(entry.content)
 
 
 def events_of(entry: Entry) -> Iterator[Event]:
-    """What an entry of the log changed."""
+    """Yield the events that describe what one entry of the metadata log changed."""
     if isinstance(entry.content, Voters):
         yield from _of_voters(entry.content)
         return
@@ -223,11 +232,13 @@ def _of_setting(record: ConfigRecord, before: Image, image: Image) -> Iterator[E
 
 
 class _Reasons(Value, frozen=True):
+    """The facts that explain a partition's change: the image after it, and the nodes that registered in the same entry."""
+
     image: Image
     restarted: set[NodeId]
 
     def of_absence(self, node: NodeId) -> str:
-        """Why a node leads nothing and is in no ISR. Empty: it could."""
+        """Return why a node is out of service (restarted, fenced, stopping or slow), or an empty string if it is not."""
         broker = self.image.brokers.get(node)
         if node in self.restarted:
             return f"node {node} has restarted"

@@ -1,8 +1,7 @@
 """The cluster image as the quorum's state machine: committed commands change it, and snapshots save and load it.
 
-It lives as long as the node. Its owner applies the metadata log. A snapshot contains the records that create the image again
-(proto `Snapshot`), in a fixed order, so that equal images have equal bytes on every node. Its format is the cluster's level
-(levels.py).
+The machine lives as long as the node. A snapshot (proto `Snapshot`) contains the records that recreate the image, in a fixed
+order, so that equal images have equal bytes on every node. The format of a snapshot is the cluster's level (levels.py).
 """
 
 from collections.abc import Callable, Iterator
@@ -52,7 +51,10 @@ class UnsupportedLevel(CorruptRecord):
 
 
 class MetadataMachine:
-    """Calls `on_image(image, records)` after each entry, with records None where a snapshot replaced everything."""
+    """The Raft state machine that applies committed commands and snapshots to the cluster image.
+
+    It calls `on_image(image, records)` after each entry. `records` is None if a snapshot has replaced the image.
+    """
 
     def __init__(self, cluster_id: str, on_image: OnImage, *, supported: Levels = SUPPORTED) -> None:
         self.image = Image(cluster_id=cluster_id)
@@ -60,7 +62,7 @@ class MetadataMachine:
         self._supported = supported
 
     def apply(self, index: int, term: Term, command: bytes) -> None:
-        """One committed entry. Raises CorruptRecord, after which the node must stop."""
+        """Apply one committed log entry to the image. Raises CorruptRecord, after which the node must stop."""
         assert index > self.image.index, (index, self.image.index, term)
         records, time_ms = decode_batch(command)
         image = replay_all(self.image, records, index, time_ms)
@@ -74,11 +76,11 @@ class MetadataMachine:
         self._on_image(image, records)
 
     def dump(self) -> Iterator[bytes]:
-        """The present image as a snapshot, with a piece for each record. Later entries do not change the pieces."""
+        """Serialize the current image as a snapshot, lazily, with one piece per record. Later entries do not affect it."""
         return _pieces_of(self.image)
 
     def restore(self, index: int, data: bytes) -> None:
-        """Replace everything by a snapshot of the state after `index`. Raises CorruptRecord."""
+        """Replace the image with a snapshot of the state after entry `index`. Raises CorruptRecord."""
         image = load_image(data, self._supported)
         if image.cluster_id != self.image.cluster_id:
             raise CorruptRecord(f"snapshot of cluster {image.cluster_id!r}, this is cluster {self.image.cluster_id!r}")
@@ -87,18 +89,25 @@ class MetadataMachine:
 
 
 def pseudonym_key_of(image: Image) -> bytes:
-    """A new key comes from a storage id, which is random, and which tenants cannot read to test a guess."""
+    """Return the secret key that hides tenants' names in metrics, deriving one if the image has none yet.
+
+    A new key comes from a broker's storage id, which is random, and which tenants cannot read to test a guess.
+    """
     if image.pseudonym_key or not image.brokers:
         return image.pseudonym_key
     return sha256(image.brokers[min(image.brokers)].storage_id.bytes).digest()
 
 
 def dump_image(image: Image) -> bytes:
+    """Serialize an image as a snapshot."""
     return b"".join(_pieces_of(image))
 
 
 def _pieces_of(image: Image) -> Iterator[bytes]:
-    """Protobuf reads joined messages as one. The fields are in the order of their numbers, as in a single message."""
+    """Yield the snapshot of an image as a series of small Protobuf messages.
+
+    Protobuf reads concatenated messages as one. The fields are in the order of their numbers, as in a single message.
+    """
     yield _piece(format=image.level, cluster_id=image.cluster_id, index=image.index, next_broker_epoch=image.next_broker_epoch)
     for record in records_that_make(image):
         yield _piece(records=record_messages([record]))
@@ -110,7 +119,7 @@ def _piece(**fields: Any) -> bytes:
 
 
 def load_image(data: bytes, supported: Levels = SUPPORTED) -> Image:
-    """Raises CorruptRecord, or UnsupportedLevel."""
+    """Parse a snapshot into an image. Raises CorruptRecord or UnsupportedLevel."""
     try:
         snapshot = parse(metadata_pb2.Snapshot, data)
         if snapshot.format not in supported:  # before its records, which can be of unknown kinds
@@ -129,8 +138,11 @@ def load_image(data: bytes, supported: Levels = SUPPORTED) -> Image:
 
 
 def records_that_make(image: Image) -> Iterator[Record]:
-    """Everything but cluster id, level, indexes, time and next broker epoch, in one fixed order."""
-    # By epoch, as they came: replay demands that epochs rise.
+    """Yield, in a fixed order, the records whose replay recreates the image.
+
+    They omit the cluster id, level, indexes, time, next broker epoch and pseudonym key, which are fields of the snapshot.
+    """
+    # Sort by epoch: replay requires rising broker epochs.
     for broker in sorted(image.brokers.values(), key=lambda broker: broker.broker_epoch):
         yield BrokerRecord(**{name: getattr(broker, name) for name in broker.__slots__})
     for name, topic in sorted(image.topics.items()):

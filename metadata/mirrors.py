@@ -32,9 +32,9 @@ FOLLOWED = tuple(name for name in TOPIC_SETTINGS if name in _ARRIVING)
 
 
 def followed_value(key: str, value: str) -> str | None:
-    """A setting of the source, as it is kept here; None if it has no counterpart. Raises INVALID_CONFIG.
+    """Convert the value of a source topic's setting to the value for the mirrored topic, or None if there is no equivalent.
 
-    Redpanda describes each limit that is switched off as -1.
+    Redpanda describes each limit that is switched off as -1. Raises INVALID_CONFIG.
     """
     setting = TOPIC_SETTINGS[key]
     if value == "-1" and setting.least >= 0:
@@ -43,7 +43,7 @@ def followed_value(key: str, value: str) -> str | None:
 
 
 def is_followed(image: Image, request: MirrorTopic) -> bool:
-    """Whether the request would change nothing."""
+    """Return whether the mirrored topic already matches the source's partitions, settings and lineage in the request."""
     mirrored = image.mirrored.get(request.name)
     if mirrored is None or mirrored.mirror != request.mirror or request.source_id not in (mirrored.source_id, NO_TOPIC_ID):
         return False
@@ -53,7 +53,7 @@ def is_followed(image: Image, request: MirrorTopic) -> bool:
 
 
 def mirror_topic(draft: Draft, request: MirrorTopic, new_uuid: Callable[[], UUID]) -> Done:
-    """Create the topic or take it over, and let it follow the source's partitions and settings. Raises ClusterError."""
+    """Create or take over a topic for a mirror, and give it the source's partitions and settings. Raises ClusterError."""
     name, before = request.name, draft.image
     if state_of(draft.image, request.mirror, name) != RUNNING:
         raise _refused(f"mirror {request.mirror} is not running")
@@ -88,7 +88,10 @@ def mirror_topic(draft: Draft, request: MirrorTopic, new_uuid: Callable[[], UUID
 
 
 def _lineage(image: Image, request: MirrorTopic) -> tuple[Fork, ...]:
-    """The source's lineage, and the source itself. A topic keeps its own ancestors if the source names none."""
+    """Return the lineage that a mirrored topic should have: the source's ancestors, and then the source itself.
+
+    The topic keeps its own ancestors if the source names none.
+    """
     if image.level < DISASTER_RECOVERY:
         return ()
     source_id = image.mirrored[request.name].source_id
@@ -98,6 +101,7 @@ def _lineage(image: Image, request: MirrorTopic) -> tuple[Fork, ...]:
 
 
 def _check_owned(image: Image, request: MirrorTopic) -> None:
+    """Raise POLICY_VIOLATION unless the mirror of the request may write to the existing topic of this name."""
     mirrored = image.mirrored.get(request.name)
     if mirrored is None:
         if request.name not in split_list(mirror_config(image.mirror_configs[request.mirror]).topics_existing):
@@ -109,6 +113,7 @@ def _check_owned(image: Image, request: MirrorTopic) -> None:
 
 
 def _follow_partitions(draft: Draft, request: MirrorTopic) -> None:
+    """Add partitions until the topic has as many as its source. Raises POLICY_VIOLATION if it has more."""
     topic = draft.image.topics[request.name]
     held = len(topic.partitions)
     if held > request.partitions:
@@ -120,7 +125,10 @@ def _follow_partitions(draft: Draft, request: MirrorTopic) -> None:
 
 
 def on_report(draft: Draft, request: ReportMirrored) -> Done:
-    """Only the present leader of a partition can stop or end it. The others' reports are ignored."""
+    """Record the progress, divergence or end of mirroring that a leader reports for its partitions.
+
+    Reports from another leader epoch than the current one are ignored.
+    """
     name = draft.image.topic_names.get(request.topic_id, "")
     if (old := draft.image.mirrored.get(name)) is None:
         return Done()
@@ -141,6 +149,7 @@ def on_report(draft: Draft, request: ReportMirrored) -> Done:
 
 
 def _with_progress(old: Mirrored, reports: Sequence[MirrorReport], partitions: int) -> Mirrored:
+    """Return a topic's mirror state, updated with the stops, catch-up times and source epochs in the reports."""
     stops = {stop.partition: stop for stop in old.stops}
     times, epochs = [*map(old.caught_up_at, range(partitions))], [*map(old.source_epoch, range(partitions))]
     for report in reports:
@@ -160,7 +169,10 @@ def _with_progress(old: Mirrored, reports: Sequence[MirrorReport], partitions: i
 
 
 def _end_lineage(draft: Draft, topic: str, reports: Iterable[MirrorReport]) -> None:
-    """A topic has no open fork if its mirror has not run since the cluster got the level for lineages."""
+    """Record in the topic's lineage the offsets at which the reported partitions stopped copying their source.
+
+    A topic has no open fork if its mirror has not run since the cluster reached the level for lineages.
+    """
     forks = held = draft.image.lineages.get(topic, ())
     for report in reports:
         if forks and forks[-1].end(report.partition) == STILL_COPIED:
@@ -170,7 +182,7 @@ def _end_lineage(draft: Draft, topic: str, reports: Iterable[MirrorReport]) -> N
 
 
 def note_copied(draft: Draft, request: NoteCopied) -> Done:
-    """Raises ClusterError."""
+    """Record which items, such as ACLs, a mirror has created or deleted. Raises ClusterError."""
     if state_of(draft.image, request.mirror) != RUNNING or draft.image.level < DISASTER_RECOVERY:
         raise _refused(f"mirror {request.mirror} is not running at level {DISASTER_RECOVERY}")
     copied = draft.image.copied
@@ -180,6 +192,7 @@ def note_copied(draft: Draft, request: NoteCopied) -> Done:
 
 
 def _held(image: Image, topic: str, key: str) -> str | None:
+    """Return the value of a setting that is set on the topic itself, or None."""
     return image.topic_configs[topic].get(key) if topic in image.topic_configs else None
 
 

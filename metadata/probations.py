@@ -1,10 +1,10 @@
-"""Slow nodes: a node on probation leaves the ISRs that can spare it, so that commits do not wait for it.
+"""Handles slow nodes: a node on probation leaves the ISRs that can spare it, so that commits do not wait for it.
 
-    a leader reports a node -> probation -> the node leaves the sets in which it follows
-    reports continue for a session timeout -> it also leaves the sets in which it leads
+    a leader reports a node -> probation -> the node leaves the ISRs in which it is a follower
+    reports continue for a session timeout -> it also leaves the ISRs in which it is the leader
     no report for the length of the probation -> leaders may propose it again
 
-A report only makes sets smaller, as fencing does, so a wrong one cannot lose a record.
+A report only makes ISRs smaller, as fencing does, so a wrong one cannot lose a record.
 """
 
 from collections.abc import Collection, Iterator
@@ -25,16 +25,19 @@ FORGOTTEN_AFTER_S = 60.0  # after so long without a report, a probation has the 
 
 
 def excluded_nodes(image: Image) -> frozenset[NodeId]:
-    """The nodes on probation. None if they are no minority of the live nodes: then the whole cluster is slow."""
+    """Return the nodes on probation, which should leave the ISRs.
+
+    The set is empty unless they are a minority of the live nodes, because otherwise the whole cluster is slow.
+    """
     live = [broker for broker in image.brokers.values() if not broker.fenced]
     slow = frozenset(broker.node_id for broker in live if broker.probation is not None)
     return slow if 2 * len(slow) < len(live) else frozenset()
 
 
 def can_spare(state: PartitionState, isr: Collection[NodeId], node_id: NodeId, min_isr: int) -> bool:
-    """Whether this ISR is large enough without the node, and no move waits for the node.
+    """Return whether the ISR is large enough without the node, and no reassignment waits for the node.
 
-    The set keeps a majority of the replicas, so that it has a member after the failure of any minority.
+    The ISR keeps a majority of the replicas, so that it has a member after the failure of any minority.
     """
     others = len(isr) - (node_id in isr)
     return others >= max(min_isr, len(state.original) // 2 + 1) and not (state.is_moving and node_id in state.target)
@@ -42,7 +45,7 @@ def can_spare(state: PartitionState, isr: Collection[NodeId], node_id: NodeId, m
 
 @dataclass(slots=True)
 class _Reports:
-    """About one node, in its present or last probation."""
+    """The times of the first and last report that one node is slow, in its current or most recent probation."""
 
     first_at: float
     last_at: float
@@ -54,22 +57,31 @@ class _Reports:
 
 
 class Probations:
-    """The times of the probations. Lives and dies with its controller; a new one begins each probation again."""
+    """The part of the controller that puts slow nodes on probation, removes them from ISRs, and ends their probation.
+
+    Its times are in memory only, so a new controller starts each probation again.
+    """
 
     def __init__(self, image: Image, now: float) -> None:
         self._reports = {node: _Reports(now, now) for node in _on_probation(image)}
-        self._busy_until: dict[NodeId, float] = {}
-        self._has_cpu_until: dict[NodeId, float] = {}
+        self._busy_until: dict[NodeId, float] = {}  # until then the node is not put on probation
+        self._has_cpu_until: dict[NodeId, float] = {}  # until then the node counts as getting enough CPU
         self.has_more_to_exclude = False  # the last decision reached the limit of changes
 
     def note_heartbeat(self, heartbeat: BrokerHeartbeat, now: float, *, session_timeout_s: float) -> None:
-        """A node that copies many records is not put on probation for delays that this may cause."""
+        """Remember from a heartbeat whether the node is busy copying records, and whether it gets enough CPU.
+
+        A busy node is not put on probation, because the copying may cause its delays.
+        """
         if heartbeat.is_busy:
             self._busy_until[heartbeat.node_id] = now + session_timeout_s / 3
         self._has_cpu_until[heartbeat.node_id] = now + session_timeout_s / 2 if heartbeat.has_cpu else now
 
     def report(self, draft: Draft, request: ReportSlowNode, now: float) -> Done:
-        """Raises BROKER_ID_NOT_REGISTERED or STALE_BROKER_EPOCH."""
+        """Start or extend the probation of a node that is reported as slow, unless the report is not credible.
+
+        Raises BROKER_ID_NOT_REGISTERED or STALE_BROKER_EPOCH.
+        """
         node_id, reporter = request.node_id, draft.registered(request.evidence.reporter, request.broker_epoch)
         is_credible = reporter.probation is None or reporter.node_id == node_id  # a slow link looks alike from both ends
         if draft.image.level < PROBATIONS or not is_credible or reporter.fenced or not draft.may_lead(node_id):
@@ -91,25 +103,37 @@ class Probations:
         return Done()
 
     def end_expired(self, draft: Draft, now: float) -> None:
-        """If most nodes were slow, their probations end together. Otherwise the last one would be excluded."""
+        """End the probations of the nodes that have not been reported for long enough.
+
+        If the slow nodes are not a minority, their probations end together. Otherwise the last one would be excluded.
+        """
         slow = _on_probation(draft.image)
         expired = [node_id for node_id in slow if now >= self._reports[node_id].ends_at]
         for node_id in slow if expired and not excluded_nodes(draft.image) else expired:
             draft.add(ProbationRecord(node_id, draft.image.brokers[node_id].broker_epoch, None))
 
     def exclude(self, draft: Draft) -> None:
-        """Remove the nodes on probation from the sets that can spare them. Repeat it: sets grow, and partitions are created."""
+        """Remove the nodes on probation from the ISRs that can spare them.
+
+        Call it repeatedly, because ISRs grow and partitions are created.
+        """
         self.has_more_to_exclude = any(self._exclude_part(draft, node_id) for node_id in sorted(excluded_nodes(draft.image)))
 
     def next_deadline(self, image: Image) -> float:
+        """Return the time at which the next probation expires, or infinity."""
         return min((self._reports[node_id].ends_at for node_id in _on_probation(image)), default=inf)
 
     def _majority_has_cpu(self, image: Image, starved: NodeId, now: float) -> bool:
-        """Whether a majority of the live nodes is known to get a CPU. If not, they may share one overloaded machine."""
+        """Return whether a majority of the live nodes is known to get enough CPU.
+
+        If not, they may share an overloaded machine.
+        """
         live = [node_id for node_id in image.brokers if image.is_live(node_id)]
         return 2 * sum(node_id != starved and now < self._has_cpu_until.get(node_id, now) for node_id in live) > len(live)
 
     def _exclude_part(self, draft: Draft, node_id: NodeId) -> bool:
+        """Remove one node from the ISRs that can spare it, up to the limit of changes. Return True if some may be left."""
+
         def leave(topic: str, state: PartitionState) -> PartitionState:
             min_isr = draft.min_isr(topic, state)
             live = [member for member in state.isr if draft.may_lead(member)]  # a sweep may not have removed the others yet
@@ -118,6 +142,7 @@ class Probations:
         return settle_part(draft, self._sets_to_leave(draft, node_id), leave)
 
     def _sets_to_leave(self, draft: Draft, node_id: NodeId) -> Iterator[tuple[str, PartitionState]]:
+        """Yield the partitions whose ISR the slow node should leave. It stays in those that it leads while it may still lead."""
         may_lead, evidence = self._may_lead(draft, node_id), draft.image.brokers[node_id].probation
         if may_lead and evidence is not None and evidence.symptom is Symptom.PAUSES:
             return  # the other nodes may share its machine, and be about to report the same
@@ -126,17 +151,25 @@ class Probations:
                 yield topic, state
 
     def _may_lead(self, draft: Draft, node_id: NodeId) -> bool:
-        """Clients notice a new leader, so a slow leader gets as much time as a silent one."""
+        """Return whether a slow node may stay a leader, because its reports span less than a session timeout.
+
+        Clients notice a new leader, so a slow leader gets as much time as a silent one.
+        """
         reports = self._reports[node_id]
         return reports.last_at - reports.first_at < draft.config.session_timeout_s
 
     def _next_length_s(self, node_id: NodeId, now: float) -> float:
+        """Return the length of a node's next probation. It doubles, up to a limit, if the node was reported recently."""
         last = self._reports.get(node_id)
         return FIRST_S if last is None or now - last.last_at > FORGOTTEN_AFTER_S else min(2 * last.length_s, LONGEST_S)
 
 
 def _paused_s(evidence: Evidence, session_timeout_s: float) -> float:
-    """A node reports a pause only after it, and the pause counts as silence does. Other nodes keep time to report the same."""
+    """Return the seconds by which a probation is backdated for a reported pause, or 0 for other symptoms.
+
+    A node reports a pause only afterwards, and the pause counts like silence. The limit of half a session timeout leaves other
+    nodes time to report the same pause.
+    """
     return min(evidence.delay_ms / 1000, session_timeout_s / 2) if evidence.symptom is Symptom.PAUSES else 0.0
 
 
@@ -145,6 +178,9 @@ def _on_probation(image: Image) -> list[NodeId]:
 
 
 def _is_second_charge(image: Image, reporter: NodeId, node_id: NodeId) -> bool:
-    """Whether the reporter has put another node on probation. If two nodes look slow to it, its own links may be the cause."""
+    """Return whether the reporter accuses another node while a node that it reported earlier is still on probation.
+
+    If two nodes look slow to the reporter, its own links may be the cause.
+    """
     charged = (one.node_id for one in image.brokers.values() if one.probation and one.probation.reporter == reporter)
     return node_id != reporter and any(other != reporter for other in charged)

@@ -15,11 +15,11 @@ from .image import Bucket, Endpoint, Evidence, Listener, Mirrored, PartitionStat
 
 
 class CorruptRecord(Exception):
-    """Bytes that are no record, or a record that does not fit the image before it. In the metadata log: stop the node."""
+    """An error for bytes that cannot be decoded, or a record that does not fit the image. In the metadata log it is fatal."""
 
 
 class ResourceKind(StrEnum):
-    """What a setting belongs to."""
+    """The kind of resource that a setting belongs to."""
 
     TOPIC = "topic"
     BROKER = "broker"
@@ -31,7 +31,7 @@ class ResourceKind(StrEnum):
 
 
 class BrokerRecord(Value, frozen=True):
-    """A broker came, or came again; replaces what was known of this node id."""
+    """The registration of a broker. It replaces any earlier registration of the same node id."""
 
     node_id: NodeId
     broker_epoch: BrokerEpoch
@@ -48,7 +48,7 @@ class BrokerRecord(Value, frozen=True):
 
 
 class BrokerChange(Value, frozen=True):
-    """A registered broker was fenced, let back, or began to shut down. `host` None is "as before"."""
+    """A change of a registered broker: it was fenced or unfenced, or began to shut down. `host` None keeps its host."""
 
     node_id: NodeId
     broker_epoch: BrokerEpoch
@@ -58,7 +58,7 @@ class BrokerChange(Value, frozen=True):
 
 
 class ProbationRecord(Value, frozen=True):
-    """A registered broker counts as slow. Without evidence, its probation ends. Fencing ends it, too."""
+    """The start of a slow broker's probation, or its end if `evidence` is None. Fencing also ends a probation."""
 
     node_id: NodeId
     broker_epoch: BrokerEpoch
@@ -66,33 +66,36 @@ class ProbationRecord(Value, frozen=True):
 
 
 class UnregisterBroker(Value, frozen=True):
-    """An operator removed a broker for good. Replicas on it stay listed until they are moved."""
+    """The permanent removal of a broker by an operator. Replicas on it stay listed until they are moved."""
 
     node_id: NodeId
     broker_epoch: BrokerEpoch
 
 
 class TopicRecord(Value, frozen=True):
-    """A topic, as yet without partitions and settings; those follow in the same batch."""
+    """The creation of a topic. Its partitions and settings follow in the same batch."""
 
     name: str
     topic_id: UUID
 
 
 class RemoveTopic(Value, frozen=True):
-    """The topic, its partitions and its settings are gone."""
+    """The deletion of a topic with its partitions and settings."""
 
     topic_id: UUID
 
 
 class PartitionRecord(Value, frozen=True):
-    """A new partition, whole."""
+    """The creation of a partition, with its full state."""
 
     state: PartitionState
 
 
 class PartitionChange(Value, frozen=True):
-    """What changed in a partition; None is "as before". `leader_epoch` is given whenever the leader changes or a replica goes."""
+    """A change of a partition's state. Fields that are None stay as they are.
+
+    `leader_epoch` is set whenever the leader changes or a replica is removed.
+    """
 
     topic_id: UUID
     partition: int
@@ -108,7 +111,10 @@ class PartitionChange(Value, frozen=True):
 
 
 class ConfigRecord(Value, frozen=True):
-    """A setting of a topic or a group (by name) or of brokers (by node id in decimal, or CLUSTER_DEFAULT); None takes it back."""
+    """A change of one setting of a topic, broker or other resource. `value` None deletes the setting.
+
+    A broker's `name` is its node id in decimal, or CLUSTER_DEFAULT for all brokers.
+    """
 
     kind: ResourceKind
     name: str
@@ -117,24 +123,26 @@ class ConfigRecord(Value, frozen=True):
 
 
 class ProducerIds(Value, frozen=True):
-    """Ids below `next_producer_id` are given out, the newest block of them to `node_id`."""
+    """The allocation of a block of producer ids to the broker `node_id`. All ids below `next_producer_id` are now taken."""
 
     next_producer_id: int
     node_id: NodeId
 
 
 class LevelRecord(Value, frozen=True):
-    """From here on, the log may contain everything that this level allows, and no more. See levels.py."""
+    """A change of the cluster's format level. Later entries contain only what this level allows. See levels.py."""
 
     level: int
 
 
 class BucketRecord(Value, frozen=True):
+    """The new state of the cluster's claim to its prefix in the object store."""
+
     bucket: Bucket
 
 
 class RemoteRecord(Value, frozen=True):
-    """The remote log of a partition, whole. None: tiered storage was switched off."""
+    """The full new state of a partition's log in the object store. None means that tiered storage was switched off."""
 
     topic_id: UUID
     partition: int
@@ -142,21 +150,24 @@ class RemoteRecord(Value, frozen=True):
 
 
 class MirroredRecord(Value, frozen=True):
-    """How a topic is mirrored, whole. None: it is an ordinary topic again."""
+    """The full new mirror state of a topic. None makes it an ordinary topic again."""
 
     topic_id: UUID
     mirrored: Mirrored | None
 
 
 class LineageRecord(Value, frozen=True):
-    """The lineage of a topic, whole."""
+    """The full new lineage of a topic: the topics whose records it continues after a promotion or a restore."""
 
     topic_id: UUID
     forks: tuple[Fork, ...]
 
 
 class CopiedRecord(Value, frozen=True):
-    """A mirror has created the thing with this key, and may change or delete it. None: it belongs to this cluster, or is gone."""
+    """A note that a mirror has created the item (such as an ACL) with this key, and may change or delete it.
+
+    `mirror` None means that the item belongs to this cluster, or was deleted.
+    """
 
     key: str
     mirror: str | None

@@ -20,11 +20,11 @@ from .internal_topics import TRANSACTIONS_TOPIC
 from .records import BucketRecord, PartitionChange, RemoteRecord
 from .requests import ClaimBucket, Done, ExtendRemote, TrimRemote
 
-AS_TOTAL = -2
+AS_TOTAL = -2  # a local retention of -2 means the same as the total retention
 
 
 def decide(draft: Draft, request: ClaimBucket | ExtendRemote | TrimRemote) -> Done:
-    """Raises ClusterError."""
+    """Record the cluster's claim to a bucket, or extend or trim a partition's log in the object store. Raises ClusterError."""
     TIERS.check_level(draft.image, ErrorCode.unsupported_version)
     if isinstance(request, ClaimBucket):
         held = draft.image.bucket
@@ -40,6 +40,10 @@ def decide(draft: Draft, request: ClaimBucket | ExtendRemote | TrimRemote) -> Do
 
 
 def _held(draft: Draft, topic_id: UUID, partition: int, leader_epoch: LeaderEpoch) -> RemoteLog:
+    """Return a partition's recorded remote log.
+
+    Raises ClusterError unless the topic is tiered and the leader epoch is current.
+    """
     image = draft.image
     topic = image.topic_names.get(topic_id, "")
     if (state := image.partition(topic, partition)) is None:
@@ -53,14 +57,16 @@ def _held(draft: Draft, topic_id: UUID, partition: int, leader_epoch: LeaderEpoc
 
 
 def _extended(held: RemoteLog, request: ExtendRemote) -> RemoteLog:
+    """Return the remote log after the request's upload. Raises INVALID_UPDATE_VERSION if it builds on an outdated manifest."""
     if held.manifest == request.remote.manifest:  # the request was sent again
         return held
-    if held.manifest != (request.based_on_epoch, request.based_on_sequence):  # an earlier request without a response has counted
+    if held.manifest != (request.based_on_epoch, request.based_on_sequence):  # an earlier, unanswered request was applied
         raise ClusterError(ErrorCode.invalid_update_version, f"the manifest does not continue the recorded one, {held.manifest}")
     return _starting_at(request.remote, held.start_offset)  # records may have been deleted during the upload
 
 
 def _starting_at(remote: RemoteLog, offset: int) -> RemoteLog:
+    """Return the remote log without the records below `offset`."""
     return replace(remote, start_offset=max(remote.start_offset, offset), end_offset=max(remote.end_offset, offset))
 
 
@@ -68,7 +74,10 @@ def _starting_at(remote: RemoteLog, offset: int) -> RemoteLog:
 
 
 def on_topic_settings(draft: Draft, before: Image | None, topic: str) -> None:
-    """Check a topic's new settings as Kafka does (KIP-405, KIP-950). Without `before` it is new. Raises INVALID_CONFIG."""
+    """Check a topic's new tiered storage settings as Kafka does (KIP-405, KIP-950), and apply a switch to off.
+
+    `before` is None for a new topic. Raises INVALID_CONFIG.
+    """
     was_tiered = before is not None and _is_tiered(before, topic)
     if not was_tiered and not _is_tiered(draft.image, topic):
         return
@@ -83,6 +92,7 @@ def on_topic_settings(draft: Draft, before: Image | None, topic: str) -> None:
 
 
 def _check_local(config: TopicConfig, unit: str, local: int, total: int) -> None:
+    """Raise INVALID_CONFIG if the local retention exceeds the total one, or differs from it while uploads are disabled."""
     if local in (AS_TOTAL, total):
         return
     if total >= 0 and not 0 <= local <= total:
@@ -92,7 +102,7 @@ def _check_local(config: TopicConfig, unit: str, local: int, total: int) -> None
 
 
 def _switch_off(draft: Draft, topic: str, config: TopicConfig) -> None:
-    """Forget the remote logs. A new leader epoch ends running uploads, and makes all objects orphans."""
+    """Drop the remote logs of a topic's partitions. A new leader epoch ends running uploads, and makes all objects orphans."""
     if not config.remote_log_delete_on_disable:
         raise _invalid(
             f"{REMOTE_ENABLE}=false deletes the records in the object store, so it needs remote.log.delete.on.disable=true. "
@@ -107,13 +117,13 @@ def _switch_off(draft: Draft, topic: str, config: TopicConfig) -> None:
 
 
 def is_in_bucket(image: Image, topic: str, broker_defaults: Mapping[str, str]) -> bool:
-    """Whether a restore brings back records of this topic."""
+    """Return whether a restore from the bucket brings back records of this topic: it is tiered or compacted."""
     policy = topic_value(TOPIC_SETTINGS[CLEANUP_POLICY], image, topic, broker_defaults)
     return _is_tiered(image, topic) or ("compact" in str(policy) and topic != TRANSACTIONS_TOPIC)
 
 
 def is_uploaded(image: Image, topic: str, broker_defaults: Mapping[str, str]) -> bool:
-    """Whether the bucket gets the new records of this topic."""
+    """Return whether new records of this topic are uploaded to the bucket."""
     if _is_tiered(image, topic):
         return not topic_value(TOPIC_SETTINGS["remote.log.copy.disable"], image, topic, broker_defaults)
     return is_in_bucket(image, topic, broker_defaults)

@@ -1,4 +1,4 @@
-"""What each record does to the image. The one place where an image changes, on every node alike.
+"""Applies metadata records to the image. Every node builds its images with this code, so all get the same result.
 
 Replaying cannot fail: the controller replays each decision onto its own image before it has the records logged. A record that
 does not fit means that the log or the code is wrong, and raises CorruptRecord, on which the node stops.
@@ -49,7 +49,7 @@ _values_of = attrgetter(*_POSITIONS)
 
 
 def replay_all(image: Image, records: Iterable[Record], index: int, time_ms: int = 0) -> Image:
-    """The image after the entry at `index`, which holds these records and was decided at `time_ms`. Raises CorruptRecord."""
+    """Return the image after the log entry at `index`, which has these records and the time `time_ms`. Raises CorruptRecord."""
     for topic_id, run in groupby(records, _topic_of_partition):
         if topic_id is None:
             image = reduce(replay, run, image)
@@ -59,7 +59,7 @@ def replay_all(image: Image, records: Iterable[Record], index: int, time_ms: int
 
 
 def replay(image: Image, record: Record) -> Image:
-    """The image after one more record; its index stays. Raises CorruptRecord."""
+    """Return the image with one more record applied, and the same index. Raises CorruptRecord."""
     match record:
         case BrokerRecord():
             return _register_broker(image, record)
@@ -104,7 +104,7 @@ def replay(image: Image, record: Record) -> Image:
 
 
 def check_partition(state: PartitionState) -> None:
-    """What always holds of a partition. Raises CorruptRecord."""
+    """Raise CorruptRecord if a partition's state breaks an invariant, for example if the leader is not in the ISR."""
     if (flaw := _flaw_of_members(state.replicas, state.isr, state.elr, state.adding, state.removing)) is not None:
         raise CorruptRecord(f"{flaw}: {state}")
     _demand(state.leader == NO_LEADER or state.leader in state.isr, state, "the leader is not in the isr")
@@ -118,6 +118,7 @@ def check_partition(state: PartitionState) -> None:
 
 @lru_cache(maxsize=1024)  # thousands of partitions have the same few combinations
 def _flaw_of_members(replicas: Nodes, isr: Nodes, elr: Nodes, adding: Nodes, removing: Nodes) -> str | None:
+    """Return a description of the first inconsistency in a partition's lists of nodes, or None."""
     if not len(set(replicas)) == len(replicas) > 0:
         return "replicas are missing or repeated"
     for name, members in (("isr", isr), ("elr", elr), ("adding", adding), ("removing", removing)):
@@ -133,7 +134,7 @@ def _flaw_of_members(replicas: Nodes, isr: Nodes, elr: Nodes, adding: Nodes, rem
 
 
 def _with(image: Image, **changes: object) -> Image:
-    """Like `dataclasses.replace` in half the time, for the changes that are frequent."""
+    """Return a copy of the image with some fields changed, in half the time of `dataclasses.replace`."""
     values = list(_values_of(image))
     for name, value in changes.items():
         values[_POSITIONS[name]] = value
@@ -141,12 +142,13 @@ def _with(image: Image, **changes: object) -> Image:
 
 
 def _demand(holds: bool, thing: object, sentence: str) -> None:
+    """Raise CorruptRecord with this message and object unless the condition holds."""
     if not holds:
         raise CorruptRecord(f"{sentence}: {thing}")
 
 
 def _with_level(image: Image, level: int) -> Image:
-    """Without what the level cannot express. Otherwise a snapshot would contain it."""
+    """Return the image at another level, without the data that the level cannot express and a snapshot must not contain."""
     brokers = dict(sorted(image.brokers.items()))
     if level < HOSTS:
         brokers = {node: replace(broker, host=None) for node, broker in brokers.items()}
@@ -230,13 +232,14 @@ def _change_remote(image: Image, record: RemoteRecord) -> Image:
 
 
 def _topic_of_partition(record: Record) -> UUID | None:
+    """Return the topic id of a record that creates or changes a partition, and None for any other record."""
     if isinstance(record, PartitionChange):
         return record.topic_id
     return record.state.topic_id if isinstance(record, PartitionRecord) else None
 
 
 def _with_partitions(image: Image, topic_id: UUID, records: Iterable[OfPartition]) -> Image:
-    """One new image for all records: a failover has thousands."""
+    """Apply partition records of one topic, and build a single new image for all of them: a failover has thousands."""
     topic = _topic(image, topic_id)
     held = topic.partitions
     changed: dict[int, PartitionState] = {}
@@ -252,6 +255,7 @@ def _with_partitions(image: Image, topic_id: UUID, records: Iterable[OfPartition
 
 
 def _changed(old: PartitionState | None, record: PartitionChange) -> PartitionState:
+    """Return a partition's state after a change record. Raises CorruptRecord for an unknown partition or a wrong epoch."""
     if old is None:
         raise CorruptRecord(f"unknown partition: {record}")
     new = PartitionState(

@@ -27,14 +27,17 @@ from .levels import Levels
 from .records import ResourceKind
 from .replicas.requests import DescribeBalance, DescribeBalanceReply, ReportLoads
 
-NOT_YET = -1  # as a broker epoch: the process before has partitions left, so the registration must be repeated
+NOT_YET = -1  # as a broker epoch: the previous process still has partitions, so the registration must be repeated
 PRODUCER_ID_BLOCK = 1_000
 
 # --- brokers
 
 
 class RegisterBroker(Value, frozen=True):
-    """At the start of a process, with a new `incarnation_id`. A retry with the same one is answered alike."""
+    """A request to register a broker process that has started, with a new `incarnation_id`.
+
+    A retry with the same id gets the same reply.
+    """
 
     node_id: NodeId
     incarnation_id: UUID
@@ -56,9 +59,9 @@ class BrokerHeartbeat(Value, frozen=True):
     broker_epoch: BrokerEpoch
     caught_up: bool  # has applied the metadata log at least up to its own registration
     want_shutdown: bool = False
-    levels: Levels | None = None  # again: a new controller does not know them
+    levels: Levels | None = None  # repeated here, because a new controller does not know them
     is_busy: bool = False  # it has copied many records since its last heartbeat
-    has_cpu: bool = False  # it has hardly waited for a CPU of late; False also if it does not measure that
+    has_cpu: bool = False  # it has hardly waited for a CPU recently; False also if it does not measure that
 
 
 class BrokerHeartbeatReply(Value, frozen=True):
@@ -67,7 +70,7 @@ class BrokerHeartbeatReply(Value, frozen=True):
 
 
 class Direction(StrEnum):
-    """Of a change of the level (KIP-778)."""
+    """The kind of a change of the cluster's level: an upgrade, or a safe or unsafe downgrade (KIP-778)."""
 
     UPGRADE = "upgrade"
     SAFE_DOWNGRADE = "safe downgrade"  # refused if metadata would be lost
@@ -75,7 +78,7 @@ class Direction(StrEnum):
 
 
 class UpdateLevel(Value, frozen=True):
-    """Let all nodes use the formats of another level: see levels.py."""
+    """A request to change the level of the formats that all nodes use. See levels.py."""
 
     level: int
     direction: Direction = Direction.UPGRADE
@@ -110,7 +113,10 @@ class ConfigEntry(Value, frozen=True):
 
 
 class NewTopic(Value, frozen=True):
-    """-1 takes the cluster's default. With assignments, both numbers must be -1."""
+    """The specification of a topic to create.
+
+    A number that is -1 takes the cluster's default. With `assignments`, both numbers must be -1.
+    """
 
     name: str
     num_partitions: int = -1
@@ -138,7 +144,7 @@ class CreateTopicsReply(Value, frozen=True):
 
 
 class TopicReference(Value, frozen=True):
-    """A topic by its name, or by its id where the name is None."""
+    """A reference to a topic by its name, or by its id if the name is None."""
 
     name: str | None = None
     topic_id: UUID | None = None
@@ -160,7 +166,10 @@ class DeleteTopicsReply(Value, frozen=True):
 
 
 class NewPartitions(Value, frozen=True):
-    """`count` is the total afterwards. `assignments` has the replicas of each added partition; None lets us place them."""
+    """A request to grow one topic to a total of `count` partitions.
+
+    `assignments` has the replicas of each added partition. With None, the controller places them.
+    """
 
     name: str
     count: int
@@ -186,7 +195,7 @@ class CreatePartitionsReply(Value, frozen=True):
 
 
 class ConfigOperation(IntEnum):
-    """With Kafka's numbers (KIP-339). APPEND and SUBTRACT are for lists."""
+    """The way in which a setting is changed, with Kafka's numbers (KIP-339). APPEND and SUBTRACT are for lists."""
 
     SET = 0
     DELETE = 1
@@ -201,9 +210,10 @@ class ConfigChange(Value, frozen=True):
 
 
 class ResourceChanges(Value, frozen=True):
-    """All or none of `changes` are made. A broker resource is named by its node id in decimal, or "" for all brokers.
+    """The changes to the settings of one resource, of which all or none are made.
 
-    `replaces`: what is not named is taken back (the older AlterConfigs).
+    A broker resource is named by its node id in decimal, or "" for all brokers. With `replaces`, settings that are not named are
+    deleted, as in the older AlterConfigs.
     """
 
     kind: ResourceKind
@@ -232,10 +242,10 @@ class AlterConfigsReply(Value, frozen=True):
 
 
 class IsrProposal(Value, frozen=True):
-    """What the leader wants as ISR.
+    """A leader's proposal of a new ISR for one partition.
 
-    `broker_epochs` says, for each of `new_isr` in order, in which registration the leader saw that replica in sync; -1 where it
-    does not know, empty for none. A replica that registered since may have lost its disk and is refused (KIP-903).
+    `broker_epochs` has, for each member of `new_isr`, the broker epoch in which the leader saw it in sync, or -1 if unknown. It
+    is empty if none is known. A replica that has registered again since may have lost its disk, and is refused (KIP-903).
     """
 
     topic_id: UUID
@@ -253,7 +263,7 @@ class AlterIsr(Value, frozen=True):
 
 
 class IsrResult(Value, frozen=True):
-    """The resulting state, or None with an error."""
+    """The outcome of one ISR proposal: the partition's resulting state, or an error and no state."""
 
     topic_id: UUID
     partition: int
@@ -267,9 +277,9 @@ class AlterIsrReply(Value, frozen=True):
 
 
 class ReportDamage(Value, frozen=True):
-    """This replica found committed bytes that fail their CRC, and must not count as complete any more.
+    """A replica's report that committed bytes fail their CRC, so that it must leave the ISR and the ELR.
 
-    With `torn_tail` it does not know whether the bytes that are not sound had been committed.
+    With `torn_tail`, the replica does not know whether the invalid bytes had been committed.
     """
 
     node_id: NodeId
@@ -280,14 +290,21 @@ class ReportDamage(Value, frozen=True):
 
 
 class ReportDamageReply(Value, frozen=True):
-    """`excluded`: the replica counts as complete no more and may refetch. Otherwise it is the last one and stays as it is."""
+    """The controller's reply to a damaged replica, with the partition's resulting state.
+
+    If `excluded`, the replica is in neither the ISR nor the ELR, and may fetch the records again. Otherwise it keeps its log: it
+    is the last complete replica, or its torn tail is not decided yet.
+    """
 
     excluded: bool
     state: PartitionState
 
 
 class ReportSlowNode(Value, frozen=True):
-    """A leader's commits wait for this node, which may be the leader itself. `broker_epoch` is the reporter's."""
+    """A leader's report that its commits wait for a slow node, which may be the leader itself.
+
+    `broker_epoch` is that of the reporter.
+    """
 
     node_id: NodeId
     broker_epoch: BrokerEpoch
@@ -301,7 +318,10 @@ class TopicPartitions(Value, frozen=True):
 
 
 class ElectLeaders(Value, frozen=True):
-    """Give leadership to the preferred replicas, or (not `preferred`) to any live one, which may lose records. None is all."""
+    """A request for preferred elections, or for unclean ones if `preferred` is False. `partitions` None means all.
+
+    An unclean election gives a partition without a leader to any live replica, which may lose records.
+    """
 
     preferred: bool
     partitions: tuple[TopicPartitions, ...] | None = None
@@ -315,13 +335,13 @@ class ElectionResult(Value, frozen=True):
 
 
 class ElectLeadersReply(Value, frozen=True):
-    """With partitions=None, those that needed no election are left out."""
+    """The result of each requested election. A request for all partitions omits those that needed none."""
 
     partitions: tuple[ElectionResult, ...]
 
 
 class Reassignment(Value, frozen=True):
-    """Where a partition's replicas are to be, the preferred leader first; None takes back the reassignment under way."""
+    """The target replicas of one partition, preferred leader first. `target` None cancels the reassignment in progress."""
 
     topic: str
     partition: int
@@ -341,19 +361,19 @@ class ReassignmentResult(Value, frozen=True):
 
 
 class AlterReassignmentsReply(Value, frozen=True):
-    """Says that the moves have begun, or been taken back; the image shows how far they are."""
+    """The result for each partition: whether its move was started or cancelled. The image shows the progress."""
 
     partitions: tuple[ReassignmentResult, ...]
 
 
 class ClaimBucket(Value, frozen=True):
-    """The first id that the controller receives stays."""
+    """A request to record the cluster's claim to its bucket. The first bucket id that the controller receives is kept."""
 
     bucket: Bucket
 
 
 class ExtendRemote(Value, frozen=True):
-    """A leader has written a new manifest, which continues the one with the given stamp."""
+    """A leader's request to record a new manifest of uploaded objects, which continues the one named by `based_on_*`."""
 
     topic_id: UUID
     partition: int
@@ -364,7 +384,7 @@ class ExtendRemote(Value, frozen=True):
 
 
 class TrimRemote(Value, frozen=True):
-    """A leader deletes the records below an offset. This needs no object store."""
+    """A leader's request to delete a tiered partition's records below an offset. It needs no access to the object store."""
 
     topic_id: UUID
     partition: int
@@ -376,7 +396,7 @@ class TrimRemote(Value, frozen=True):
 
 
 class MirrorTopic(Value, frozen=True):
-    """A topic as the source of a mirror has it."""
+    """A request to create or update a mirrored topic, with the partitions, settings and lineage of the source's topic."""
 
     mirror: str
     name: str
@@ -387,6 +407,8 @@ class MirrorTopic(Value, frozen=True):
 
 
 class MirrorReport(Value, frozen=True):
+    """The mirroring progress of one partition, as its leader reports it."""
+
     partition: int
     leader_epoch: LeaderEpoch
     stop: str | None = None  # why it has diverged
@@ -398,14 +420,14 @@ class MirrorReport(Value, frozen=True):
 
 
 class ReportMirrored(Value, frozen=True):
-    """From the leader of these partitions."""
+    """A leader's report of the mirroring progress of its partitions of one topic."""
 
     topic_id: UUID
     partitions: tuple[MirrorReport, ...]
 
 
 class NoteCopied(Value, frozen=True):
-    """The keys of things that a mirror is about to create, and of those that it has deleted."""
+    """A request to record the keys of items (such as ACLs) that a mirror is about to create, or has deleted."""
 
     mirror: str
     added: tuple[str, ...] = ()
@@ -413,7 +435,7 @@ class NoteCopied(Value, frozen=True):
 
 
 class Done(Value, frozen=True):
-    """An empty reply: to UnregisterBroker, and for decisions without a request."""
+    """The empty reply, for requests that return no data and for decisions without a request."""
 
 
 Request = (

@@ -1,6 +1,6 @@
 """What the controller enforces for tenants: separate prefixes and users, and the limits of partitions and retention.
 
-A limit belongs to the prefix and not to a client, so it also binds administrators, mirrors and the creation on first use.
+A limit belongs to the prefix and not to a client, so it also applies to administrators, mirrors and auto-created topics.
 """
 
 import re
@@ -92,7 +92,10 @@ def _check_new(draft: Draft, tenant: Tenant, other_count: int) -> None:
 
 
 def _check_prefix(draft: Draft, tenant: Tenant, others: Iterable[Tenant]) -> None:
-    """Internal topics begin with '_', which no prefix does."""
+    """Raise INVALID_CONFIG if a new tenant's prefix collides with another tenant's, the audit topic or an existing topic.
+
+    Internal topics need no check: they begin with '_', which no prefix does.
+    """
     key, alike = collision_key(tenant.prefix), "'.' and '_' count as equal"
     for other in others:
         if key.startswith(other_key := collision_key(other.prefix)) or other_key.startswith(key):
@@ -132,7 +135,10 @@ def _retention_of(tenant: Tenant) -> tuple[int | None, bool]:
 
 
 def _adopt(draft: Draft, tenant: Tenant, topic: str) -> None:
-    """A new limit never deletes records: it is refused if the topic keeps them for longer."""
+    """Apply a tenant's new retention limit to one of its existing topics.
+
+    A new limit never deletes records: it is refused with POLICY_VIOLATION if the topic keeps them for longer.
+    """
     _check_topic(draft, tenant, topic, {key: _effective(draft, topic, key) for key in (RETENTION, CLEANUP_POLICY, *STRATEGIES)})
     if RETENTION_MAX in tenant.numbers and RETENTION not in _own(draft.image, topic):  # an exempt topic may inherit a longer one
         draft.add(ConfigRecord(ResourceKind.TOPIC, topic, RETENTION, _effective(draft, topic, RETENTION)))
@@ -151,7 +157,7 @@ def _exceeded(tenant: Tenant, reason: str) -> ClusterError:
 
 
 class PartitionCounts:
-    """The partitions of each tenant, for the time of one request."""
+    """A counter of each tenant's partitions that enforces the tenants' limits during one request."""
 
     def __init__(self, image: Image) -> None:
         self._tenants = tenants_of(image)
@@ -159,12 +165,15 @@ class PartitionCounts:
         self._node_count, self._staying_count = len(image.brokers), len(set(image.brokers) - decommissioned_nodes(image))
 
     def check(self, topic: str, count: int) -> None:
-        """Raises POLICY_VIOLATION if the topic's tenant may not have so many more."""
+        """Raise POLICY_VIOLATION if `count` more partitions would exceed the limit of the topic's tenant."""
         if (tenant := self._tenants.owner(topic)) is not None:
             _check_partitions(tenant, self._counts[tenant.name] + count)
 
     def add(self, topic: str, count: int, replica_count: int) -> None:
-        """Raises POLICY_VIOLATION if the topic's tenant may not have these. Then nothing is counted."""
+        """Count new partitions for the topic's tenant.
+
+        Raises POLICY_VIOLATION, and counts nothing, if the tenant may not have that many partitions or replicas.
+        """
         if (tenant := self._tenants.owner(topic)) is None:
             return
         if replica_count > (most := tenant.numbers.get(REPLICAS_MAX, replica_count)):
@@ -193,7 +202,10 @@ def _check_partitions(tenant: Tenant, count: int) -> None:
 
 
 def default_number(image: Image, topic: str, name: str, of_cluster: int) -> int:
-    """`name` is DEFAULT_PARTITIONS or DEFAULT_REPLICAS."""
+    """Return a new topic's default partition count or replication factor: its tenant's if set, otherwise the cluster's.
+
+    `name` is DEFAULT_PARTITIONS or DEFAULT_REPLICAS. The cluster's replication factor is clamped to the tenant's limits.
+    """
     if (tenant := tenants_of(image).owner(topic)) is None:
         return of_cluster
     if name == DEFAULT_REPLICAS:
@@ -205,7 +217,11 @@ def default_number(image: Image, topic: str, name: str, of_cluster: int) -> int:
 
 
 def settle_topic(draft: Draft, before: Image | None, topic: str) -> None:
-    """Give a new topic (no `before`) its tenant's defaults, and a changed one those for deleted settings. Raises ClusterError."""
+    """Check a new or changed topic against its tenant's limits, and fill in the tenant's default settings.
+
+    A new topic (`before` is None) gets all defaults that it does not override. A changed one gets those for the settings that
+    were deleted. Raises ClusterError.
+    """
     if (tenant := tenants_of(draft.image).resembled(topic)) is None:
         return
     if not topic.startswith(tenant.prefix):
@@ -223,7 +239,10 @@ def settle_topic(draft: Draft, before: Image | None, topic: str) -> None:
 def settings_of_new_topic(
     image: Image, topic: str, given: Mapping[str, str], broker_defaults: Mapping[str, str]
 ) -> Map[str, str]:
-    """What `settle_topic` makes of these settings, for a topic that was only validated."""
+    """Return the settings that a new topic would have after its tenant's defaults and retention limit are applied.
+
+    This predicts the result of `settle_topic` for a topic that is only validated, and not created.
+    """
     if (tenant := tenants_of(image).owner(topic)) is None:
         return Map(given)
     own = Map({**tenant.topic_defaults, **given})
@@ -231,13 +250,18 @@ def settings_of_new_topic(
 
 
 def _fix_retention(draft: Draft, tenant: Tenant, topic: str, *, keeps_retention: bool = False) -> None:
-    """Make the values the topic's own, within the limit: the cluster's defaults may exceed it, now or later."""
+    """Set the retention settings on the topic itself, capped at its tenant's limit.
+
+    The topic must not inherit them, because the cluster's defaults may exceed the limit, now or later.
+    """
     for key, text in _within_retention(draft.image, tenant, topic, draft.config.broker_defaults).items():
         if _own(draft.image, topic).get(key) != text and not (keeps_retention and key == RETENTION):
             draft.add(ConfigRecord(ResourceKind.TOPIC, topic, key, text))
 
 
 def _within_retention(image: Image, tenant: Tenant, topic: str, broker_defaults: Mapping[str, str]) -> dict[str, str]:
+    """Return the topic's effective retention settings, capped at the tenant's limit. Empty if there is no limit."""
+
     def effective(key: str) -> str:
         return str(topic_value(TOPIC_SETTINGS[key], image, topic, broker_defaults))
 
@@ -252,7 +276,11 @@ def _within_retention(image: Image, tenant: Tenant, topic: str, broker_defaults:
 
 
 def _bounded_times(tenant: Tenant, topic: str, level: int) -> tuple[str, ...]:
-    """A tenant that may keep compacted topics forever gains nothing by naming a topic as Kafka Streams does."""
+    """Return the names of the topic's time settings that the tenant's retention limit applies to.
+
+    `retention.ms` is exempt for a topic with a Kafka Streams name, if the tenant may keep compacted topics forever. Such a tenant
+    gains nothing by misusing these names.
+    """
     is_exempt = tenant.keeps_compacted and topic.endswith(OF_STREAMS) and level >= STREAMS_EXEMPTION.level
     return PROLONGING if is_exempt else (RETENTION, *PROLONGING)
 
@@ -263,7 +291,7 @@ def _check_topic(draft: Draft, tenant: Tenant, topic: str, values: Mapping[str, 
 
 
 def _problem(tenant: Tenant, values: Mapping[str, str], level: int, topic: str = "") -> str | None:
-    """Why a topic of the tenant cannot have these settings."""
+    """Return why a topic of the tenant may not have these settings, or None if it may."""
     for key in STRATEGIES:
         if values.get(key) == RECORD_NAME:  # the refusals of records would describe the schemas of others
             return f"{key} is RecordNameStrategy, whose subjects do not have the prefix"
@@ -289,7 +317,10 @@ def _problem(tenant: Tenant, values: Mapping[str, str], level: int, topic: str =
 
 
 def check_configured_groups(before: Image, image: Image, group_id: str) -> None:
-    """A group can have settings without existing, and each node keeps them. Raises POLICY_VIOLATION."""
+    """Raise POLICY_VIOLATION if a change gives settings to more groups of a tenant than its limit allows.
+
+    A group can have settings without existing, and every node keeps them.
+    """
     tenant, is_new = tenants_of(image).owner(group_id), len(image.group_configs) > len(before.group_configs)
     if is_new and tenant is not None and (most := tenant.numbers.get(GROUPS_MAX)) is not None:
         count = sum(name.startswith(tenant.prefix) for name in image.group_configs)
@@ -298,7 +329,10 @@ def check_configured_groups(before: Image, image: Image, group_id: str) -> None:
 
 
 def check_dead_letter_owner(image: Image, group_id: str) -> None:
-    """The nodes write dead-letter records without a check of permissions. Raises POLICY_VIOLATION."""
+    """Raise POLICY_VIOLATION unless a group and its dead-letter topic belong to the same tenant, or both to none.
+
+    The nodes write dead-letter records without checking permissions.
+    """
     settings: Mapping[str, str] = image.group_configs.get(group_id, {})
     topic, tenant = settings.get(DEAD_LETTER_TOPIC), tenants_of(image).owner(group_id)
     if topic and tenant is not None and not topic.startswith(tenant.prefix):
@@ -309,8 +343,10 @@ def check_dead_letter_owner(image: Image, group_id: str) -> None:
 
 
 def _own(image: Image, topic: str) -> Mapping[str, str]:
+    """Return the settings that are set on the topic itself."""
     return image.topic_configs.get(topic, {})
 
 
 def _effective(draft: Draft, topic: str, key: str) -> str:
+    """Return the value of a topic's setting as text, with the defaults applied."""
     return str(topic_value(TOPIC_SETTINGS[key], draft.image, topic, draft.config.broker_defaults))

@@ -1,4 +1,4 @@
-"""Topics are created, grown and deleted."""
+"""The controller's decisions to create topics, add partitions to them, and delete them."""
 
 import re
 from collections import Counter
@@ -54,7 +54,7 @@ METADATA_TOPIC = "__cluster_metadata"  # Kafka's tools know the quorum by this n
 
 
 def check_name(name: str) -> None:
-    """Raises INVALID_TOPIC_EXCEPTION unless Kafka would take it."""
+    """Raise INVALID_TOPIC_EXCEPTION unless Kafka would accept this topic name."""
     if name in ("", ".", "..") or len(name) > NAME_LENGTH_MAX or not NAME.fullmatch(name):
         raise ClusterError(
             ErrorCode.invalid_topic_exception,
@@ -64,13 +64,13 @@ def check_name(name: str) -> None:
 
 
 class Names:
-    """The names that are taken, for the time of one request."""
+    """The set of topic names that are taken, used to detect duplicates and collisions during one request."""
 
     def __init__(self, names: Iterable[str]) -> None:
         self._taken = {collision_key(name): name for name in names}
 
     def check_free(self, name: str) -> None:
-        """Raises TOPIC_ALREADY_EXISTS, or INVALID_TOPIC_EXCEPTION for one that is too much like another."""
+        """Raise TOPIC_ALREADY_EXISTS if the name is taken, or INVALID_TOPIC_EXCEPTION if it is except for '.' and '_'."""
         holder = self._taken.get(collision_key(name))
         if holder == name:
             raise ClusterError(ErrorCode.topic_already_exists, f"topic {name!r} already exists")
@@ -87,7 +87,7 @@ class Names:
 
 
 class Partitions:
-    """Makes the partitions of one request, within its bounds."""
+    """A helper that places and creates the new partitions of one request, and enforces the limits on their number."""
 
     def __init__(self, draft: Draft) -> None:
         self._draft = draft
@@ -97,7 +97,10 @@ class Partitions:
         self._in_cluster = self._placer.partitions_before
 
     def count(self, topic: str, count: int) -> None:
-        """Raises POLICY_VIOLATION if these are too many for the tenant, one request, or the cluster. Then nothing is counted."""
+        """Count new partitions towards the limits of the request and the cluster.
+
+        Raises POLICY_VIOLATION, and counts nothing, if they are too many for the tenant, the request or the cluster.
+        """
         self._of_tenants.check(topic, count)
         config = self._draft.config
         if self._requested + count > config.partitions_per_request_max:
@@ -114,7 +117,10 @@ class Partitions:
         self._requested += count
 
     def placed(self, topic: str, existing: Iterable[Replicas], count: int, replication_factor: int) -> list[Replicas]:
-        """Raises INVALID_REPLICATION_FACTOR if there are fewer brokers, none is live, or a host is yet to join."""
+        """Choose and return the replicas of `count` new partitions of a topic, and count them towards the limits.
+
+        Raises INVALID_REPLICATION_FACTOR if there are too few brokers, none is live, or a voter's host has yet to join.
+        """
         if not 1 <= replication_factor <= self._placer.broker_count:
             raise ClusterError(
                 ErrorCode.invalid_replication_factor,
@@ -130,7 +136,10 @@ class Partitions:
         return self._placer.place(existing, count, replication_factor)
 
     def add(self, topic_id: UUID, first: int, assignments: list[Replicas]) -> None:
-        """In sync are the live replicas, led by the first that is not drained: there is nothing yet that one could miss."""
+        """Add the records that create partitions with these replicas, numbered from `first`.
+
+        All live replicas start in sync, because the logs are empty. The first live one that is not drained leads.
+        """
         records = []
         cases: dict[Replicas, tuple[Replicas, NodeId]] = {}  # thousands of partitions have the same few replicas
         for partition, replicas in enumerate(assignments, start=first):
@@ -159,7 +168,10 @@ class Partitions:
 
 
 def _voter_of_absent_host(draft: Draft) -> str | None:
-    """A configured voter on a machine without registered nodes. In a new cluster, those of one machine can all come first."""
+    """Return a configured voter whose machine has no registered node yet, or None.
+
+    In a new cluster, all nodes of one machine can register before any other node.
+    """
     brokers = draft.image.brokers
     present = {broker.peer.host for broker in brokers.values()}
     for voter in VOTER.finditer(draft.config.broker_defaults.get("controller.quorum.voters", "")):
@@ -169,7 +181,7 @@ def _voter_of_absent_host(draft: Draft) -> str | None:
 
 
 def create_topics(draft: Draft, request: CreateTopics, new_uuid: Callable[[], UUID]) -> CreateTopicsReply:
-    """Each topic has a result of its own. With `validate_only` the results say what would have been."""
+    """Create the requested topics, and return a result for each. With `validate_only`, only the results are computed."""
     named = Counter(topic.name for topic in request.topics)
     names, partitions = Names(draft.image.topics), Partitions(draft)
     results = []
@@ -183,6 +195,7 @@ def create_topics(draft: Draft, request: CreateTopics, new_uuid: Callable[[], UU
 
 
 def _created(new: NewTopic, outcome: Topic | ClusterError, validate_only: bool) -> CreatedTopic:
+    """Build the reply entry for one topic from the created topic or the error."""
     if isinstance(outcome, ClusterError):
         return CreatedTopic(new.name, NO_TOPIC_ID, outcome.code, outcome.message, -1, -1)
     topic_id = NO_TOPIC_ID if validate_only else outcome.topic_id
@@ -218,13 +231,14 @@ def _create(
 
 
 def _checked_configs(entries: Iterable[ConfigEntry]) -> dict[str, str]:
-    """Raises INVALID_CONFIG."""
+    """Validate the settings of a new topic, and return them by key. Raises INVALID_CONFIG."""
     return {
         entry.key: checked(setting_named(TOPIC_SETTINGS, entry.key, kind=ResourceKind.TOPIC), entry.value) for entry in entries
     }
 
 
 def _assignments(draft: Draft, new: NewTopic, partitions: Partitions) -> list[Replicas]:
+    """Return the replicas of each partition of a new topic: as the request gives them, or else newly placed."""
     if new.assignments is not None:
         return _given_assignments(draft, new, new.assignments, partitions)
     if new.replication_factor == 0 or new.replication_factor < USE_DEFAULT:
@@ -267,7 +281,7 @@ def _given_assignments(
 
 
 def _check_assignments(draft: Draft, assignments: list[Replicas], *, replication_factor: int, first: int) -> None:
-    """Raises INVALID_REPLICA_ASSIGNMENT."""
+    """Raise INVALID_REPLICA_ASSIGNMENT unless each partition has `replication_factor` distinct, registered brokers."""
     for partition, replicas in enumerate(assignments, start=first):
         if len(replicas) != replication_factor or not replicas:
             raise _bad_assignment(partition, replicas, f"expected {counted(max(1, replication_factor), 'replica')}")
@@ -286,7 +300,7 @@ New = TypeVar("New", NewTopic, NewPartitions)
 
 
 def _each_once(topics: Iterable[New]) -> Iterable[New]:
-    """A topic that is named twice has one result, as in Kafka; it is refused, whichever was meant."""
+    """Return one entry per topic name. As in Kafka, a topic that is named twice gets a single result, which is an error."""
     return {topic.name: topic for topic in topics}.values()
 
 
@@ -294,7 +308,7 @@ def _each_once(topics: Iterable[New]) -> Iterable[New]:
 
 
 def create_partitions(draft: Draft, request: CreatePartitions) -> CreatePartitionsReply:
-    """Each topic has a result of its own."""
+    """Add partitions to the requested topics, and return a result for each topic."""
     named = Counter(topic.name for topic in request.topics)
     partitions = Partitions(draft)
     results = []
@@ -345,11 +359,12 @@ def _grow(draft: Draft, new: NewPartitions, times_named: int, partitions: Partit
 
 
 def delete_topics(draft: Draft, request: DeleteTopics) -> DeleteTopicsReply:
-    """Each topic has a result of its own."""
+    """Delete the requested topics, and return a result for each."""
     return DeleteTopicsReply(tuple(_deleted(draft, reference) for reference in request.topics))
 
 
 def _deleted(draft: Draft, reference: TopicReference) -> DeletedTopic:
+    """Try to delete one topic, and return its entry for the reply."""
     outcome = draft.attempt(lambda: _delete(draft, reference))
     if isinstance(outcome, ClusterError):
         return DeletedTopic(reference.name, reference.topic_id, outcome.code, outcome.message)
@@ -364,7 +379,7 @@ def _delete(draft: Draft, reference: TopicReference) -> Topic:
 
 
 def _referenced(draft: Draft, reference: TopicReference) -> Topic:
-    """Raises UNKNOWN_TOPIC_OR_PARTITION for a name, UNKNOWN_TOPIC_ID for an id."""
+    """Return the topic with the given name or id. Raises UNKNOWN_TOPIC_OR_PARTITION for a name, UNKNOWN_TOPIC_ID for an id."""
     if reference.name is not None:
         topic = draft.image.topics.get(reference.name)
         if topic is None:
