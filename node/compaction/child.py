@@ -26,7 +26,7 @@ SLEEP_LEAST_S, SLEEP_MOST_S = 0.01, 0.25
 
 
 class FilesBeside:
-    """Implements `Files` in the data directory of a running node."""
+    """The compacting process's access to the files in a running node's data directory. Implements `Files`."""
 
     def __init__(self, root: str) -> None:
         self._root = root
@@ -58,7 +58,10 @@ class Pace:
         self._free_at = time.monotonic()
 
     def after(self, size: int) -> None:
-        """Raises Closed if the node is gone, because nobody would use the result."""
+        """Sleep after `size` bytes of I/O for as long as the rate limit requires.
+
+        Raises Closed if the node is gone, because nobody would use the result.
+        """
         self._free_at = max(time.monotonic(), self._free_at) + size / self._bytes_per_s
         while True:
             if os.getppid() != self._parent:
@@ -70,7 +73,7 @@ class Pace:
 
 
 def main(root: str) -> None:
-    """Returns when the node closes the pipe, or is gone."""
+    """Run the compaction jobs that arrive on standard input, until the node closes the pipe or is gone."""
     take_only_what_is_left()
     answers = os.fdopen(os.dup(1), "wb")
     os.dup2(2, 1)  # output of libraries must not get between the frames
@@ -87,7 +90,7 @@ def main(root: str) -> None:
 
 
 def take_only_what_is_left() -> None:
-    """Lowest priority for the processor. If Linux does not permit the idle class, at least the lowest niceness."""
+    """Give this process the lowest CPU priority: Linux's idle class if it is permitted, otherwise the highest niceness."""
     os.nice(LOWEST_PRIORITY)
     with suppress(AttributeError, OSError):
         os.sched_setscheduler(0, os.SCHED_IDLE, os.sched_param(0))
@@ -102,7 +105,7 @@ def _run(job: CleaningJob, files: FilesBeside, pace: Pace, answers: IO[bytes]) -
 
 
 def _nothing() -> None:
-    """A file that cannot be synced is not handed over. The log does not use it yet."""
+    """Ignore a failed sync. The log does not use the new file yet, and a file that cannot be synced is not handed over."""
 
 
 if __name__ == "__main__":

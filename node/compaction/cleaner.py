@@ -15,12 +15,18 @@ class CleaningFailed(Exception):
 
 
 class Cleaner(Protocol):
-    """Does one job at a time. Its owner begins jobs, requests their results, and closes it."""
+    """The interface of a worker that runs one compaction job at a time.
+
+    Its owner begins jobs, requests their results, and closes it.
+    """
 
     def begin(self, job: CleaningJob, *, bytes_per_s: float) -> None: ...
 
     async def next(self) -> CleanedGroup | CleanedLog:
-        """The next result; the CleanedLog is the last. Raises CleaningFailed, DamagedBatch."""
+        """Wait for the job's next result: a CleanedGroup for each new segment, and finally the CleanedLog.
+
+        Raises CleaningFailed or DamagedBatch.
+        """
         ...
 
     async def stop(self) -> None:
@@ -31,7 +37,7 @@ class Cleaner(Protocol):
 
 
 class InlineCleaner:
-    """Implements `Cleaner` on the node's own loop, with a pause after each step."""
+    """A `Cleaner` that compacts on the node's own event loop, with a pause after each step."""
 
     def __init__(self, disk: Disk, pause_s: Callable[[], float] = lambda: 0.0) -> None:
         self._files = FilesOfDisk(disk)

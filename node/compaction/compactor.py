@@ -34,7 +34,10 @@ THREADS_MAX = 16
 
 
 class Compactor(Listener):
-    """Owned by the node. `setting(name)` returns the present value of a broker's setting."""
+    """The scheduler of compactions on this node: it chooses the logs, and runs passes over them in the background.
+
+    The node owns it. `setting(name)` returns the present value of a broker's setting.
+    """
 
     def __init__(
         self,
@@ -61,7 +64,7 @@ class Compactor(Listener):
         self._make_cleaner = make_cleaner
         self._make_worker = make_worker
         self._runners: list[_Runner] = []
-        self._spared: dict[Partition, float] = {}  # not before this time
+        self._spared: dict[Partition, float] = {}  # after a failed pass: the earliest time of the next one
         self.passes = 0
         self.bytes_read = 0
         self.bytes_kept = 0
@@ -72,7 +75,7 @@ class Compactor(Listener):
         self.grow()
 
     def on_settings_changed(self) -> None:
-        """A compaction may have been requested, or the rate may have changed."""
+        """Wake the runners, because a compaction may have been requested, or the rate may have changed."""
         for runner in self._runners:
             runner.wake()
 
@@ -107,7 +110,7 @@ class Compactor(Listener):
             await runner.close()
 
     def dirtiest(self) -> Partition | None:
-        """The most urgent partition that no runner is compacting."""
+        """Return the partition that most urgently needs a compaction and is not being compacted, or None."""
         now, wall_ms = self.clock.now(), self.clock.wall_ms()
         busy = {runner.partition for runner in self._runners}
         best, most = None, 0.0
@@ -129,23 +132,26 @@ class Compactor(Listener):
         return best
 
     def pause_s(self) -> float:
-        """Until the next check."""
+        """Return the seconds until the next search for a log to compact."""
         backoff_s = int(self.setting("log.cleaner.backoff.ms")) / 1000
         return max(LEAST_PAUSE_S, min(backoff_s, CHECK_AGAIN_S) if self.is_waited_for() else backoff_s)
 
     def holds(self, partition: Partition) -> bool:
-        """False once it is being deleted."""
+        """Return whether the partition is still on this node. False once it is being deleted."""
         return self.replicas.by_id.get((partition.topic_id, partition.tp.partition)) is partition
 
     def is_waited_for(self) -> bool:
+        """Return whether a requested compaction of any partition is still waiting."""
         return any(partition.compaction.is_waiting for partition in self._schedule.due() if partition.is_compacted)
 
     def spare(self, partition: Partition) -> None:
+        """Count a failed pass, and exclude the partition from compaction for SPARED_S."""
         self.failures += 1
         self._spared = {one: until for one, until in self._spared.items() if until > self.clock.now()}
         self._spared[partition] = self.clock.now() + SPARED_S
 
     def on_done(self, partition: Partition, done: CleanedLog) -> None:
+        """Add a finished pass to the counters, and log its result."""
         self.passes += 1
         self.unreadable += done.unreadable
         if done.unreadable:
@@ -162,7 +168,7 @@ class Compactor(Listener):
 
 
 class _Runner:
-    """Compacts one log at a time."""
+    """A task that compacts one log at a time, with a cleaner of its own."""
 
     def __init__(self, owner: Compactor, number: int, cleaner: Cleaner, worker: Worker) -> None:
         self._owner = owner
@@ -174,10 +180,11 @@ class _Runner:
         self.partition: Partition | None = None
         self.task: asyncio.Task[None] | None = None
         self._is_over = False
-        self._is_hurried = False
-        self._bytes_per_s = 0.0  # of what is being done
+        self._is_hurried = False  # the pass is being stopped for a new rate, which is no failure
+        self._bytes_per_s = 0.0  # the rate limit of the running pass; 0 if there is none
 
     def wake(self) -> None:
+        """Search for work now, and restart the running pass if the rate limit has changed."""
         self._wake.set()
         if self.partition is not None and self._bytes_per_s not in (0.0, self._owner.bytes_per_s):
             self._is_hurried = True  # or slowed down: what it works on is begun again at the new rate
@@ -221,6 +228,7 @@ class _Runner:
             self._owner.changes.note(partition)  # it has other segments
 
     def _begun(self, partition: Partition) -> Cleaning | None:
+        """Plan a pass over the partition's log, or return None if it needs none any more."""
         owner = self._owner
         wall_ms = owner.clock.wall_ms()
         if not owner.holds(partition) or not partition.compaction.urgency(wall_ms):  # deleted meanwhile, or its settings changed
@@ -230,6 +238,7 @@ class _Runner:
         return partition.compaction.begin(wall_ms, map_bytes=map_bytes, map_load=load)
 
     async def _work(self, partition: Partition, cleaning: Cleaning) -> None:
+        """Run the planned pass in the cleaner, and swap each new segment into the log."""
         owner = self._owner
         self._bytes_per_s = owner.bytes_per_s
         self._cleaner.begin(cleaning.job, bytes_per_s=self._bytes_per_s)

@@ -23,28 +23,30 @@ _SIZES = struct.Struct(">II")
 
 
 class Closed(Exception):
-    """The other end of the pipe is gone."""
+    """Raised if the other end of the pipe is gone."""
 
 
 def write_frame(pipe: IO[bytes], head: dict[str, Any], rest: bytes = b"") -> None:
-    """Raises OSError if the other end is gone."""
+    """Write one frame, with a JSON head and optional bytes, to the pipe. Raises OSError if the other end is gone."""
     encoded = json.dumps(head).encode()
     pipe.write(_SIZES.pack(len(encoded), len(rest)) + encoded + rest)
     pipe.flush()
 
 
 def read_frame(pipe: IO[bytes]) -> tuple[dict[str, Any], bytes]:
-    """Raises Closed."""
+    """Read one frame from the pipe, and return its JSON head and its remaining bytes. Raises Closed if the pipe has ended."""
     head_size, rest_size = _SIZES.unpack(_exactly(pipe, _SIZES.size))
     head: dict[str, Any] = json.loads(_exactly(pipe, head_size))
     return head, _exactly(pipe, rest_size)
 
 
 def job_head(job: CleaningJob, bytes_per_s: float) -> dict[str, Any]:
+    """Encode a compaction job and its rate limit as the head of a frame."""
     return {"job": asdict(job), "bytes_per_s": bytes_per_s}
 
 
 def job_of(head: dict[str, Any]) -> CleaningJob:
+    """Decode the compaction job in the head of a frame."""
     fields = head["job"]
     return CleaningJob(
         **{
@@ -58,6 +60,7 @@ def job_of(head: dict[str, Any]) -> CleaningJob:
 
 
 def report(pipe: IO[bytes], done: CleanedGroup | CleanedLog) -> None:
+    """Send one result of a compaction job to the node, as a frame."""
     if isinstance(done, CleanedLog):
         write_frame(pipe, {"log": asdict(done)})
         return
@@ -68,6 +71,7 @@ def report(pipe: IO[bytes], done: CleanedGroup | CleanedLog) -> None:
 
 
 def done_of(head: dict[str, Any], rest: bytes) -> CleanedGroup | CleanedLog:
+    """Decode the result of a compaction job from a frame that `report` has written."""
     if "log" in head:
         return CleanedLog(**head["log"])
     ends = list(accumulate(size for _, size in head["blocks"]))

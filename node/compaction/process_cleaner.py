@@ -18,7 +18,10 @@ MODULE = "quorumlog.node.compaction.child"
 
 
 class ProcessCleaner:
-    """Implements `Cleaner`. The worker's thread waits for the process, without the interpreter's lock."""
+    """A `Cleaner` that runs its jobs in a child process.
+
+    The worker's thread waits for the process, without the interpreter's lock.
+    """
 
     def __init__(self, root: str, worker: Worker) -> None:
         self._root = root
@@ -57,7 +60,10 @@ class ProcessCleaner:
         self._worker.close()
 
     def _reap(self) -> None:
-        """On the worker's thread, which may have started the process just before."""
+        """Kill the child process, wait for its end, and close its pipes.
+
+        Runs on the worker's thread, which may have started the process just before.
+        """
         process, self._process = self._process, None
         if process is not None:
             process.kill()
@@ -68,7 +74,10 @@ class ProcessCleaner:
                         pipe.close()
 
     def _request(self) -> tuple[dict[str, Any], bytes]:
-        """On the worker."""
+        """Send the pending job, if any, to the child process, and read its next frame.
+
+        Starts the process if necessary. Runs on the worker's thread.
+        """
         try:
             if self._pending is not None:
                 (job, bytes_per_s), self._pending = self._pending, None
@@ -93,7 +102,7 @@ class ProcessCleaner:
 
 
 class _Elsewhere:
-    """A disk that knows only the names of its files."""
+    """A stub disk for a `Segment` that only names a file in an error, and never opens it."""
 
     def open(self, path: str) -> DiskFile:
         raise AssertionError(path)

@@ -2,10 +2,22 @@
 
 It is active on the node that leads the quorum, from the quorum's own no-op of the term until the leadership is lost. It makes
 decisions one after the other on a speculative image and proposes them without waiting. A reply leaves when everything that the
-decision depended on is committed. If a proposal fails, the speculation is in doubt: all waiting requests get NOT_CONTROLLER, and
-the controller is rebuilt from the committed image.
+decision depended on is committed. If a proposal fails, the speculative image may be wrong: all waiting requests get
+NOT_CONTROLLER, and the controller is rebuilt from the committed image.
 
 The parts of a large failover are proposed one at a time, so that no node falls behind, and requests are served in between.
+
+Example: the committed image has index 40, and no topics.
+
+    event                  speculative image    in flight    replies
+    A creates topic a      a                    41           A waits for 41
+    B creates topic b      a, b                 41, 42       B waits for 42
+    C creates topic a      a, b                 41, 42       C's reply is "a exists". It has no records, but depends on earlier
+                                                             decisions, so it waits for a read barrier and the last proposal, 42
+    41 is committed        a, b                 42           A gets its reply
+    42 fails               dropped              none         B and C get NOT_CONTROLLER, and their nodes repeat the requests
+
+If this node still leads then, it continues from the committed image, which has only topic a.
 """
 
 import asyncio
@@ -33,13 +45,16 @@ from .quorum_events import COMMAND_BYTES_MAX
 
 logger = logging.getLogger(__name__)
 
-STALL_S, READING_S = 0.05, 0.01  # a timer that is so late waits so much longer, once
+STALL_S, READING_S = 0.05, 0.01  # a timer that fires STALL_S late waits for READING_S more, once
 IN_FLIGHT_MAX = 1_000
 NO_USERS = AlterCredentials(())
 
 
 class ActiveController:
-    """Owned by the node. `submit` works only while this node is the active controller."""
+    """The shell that runs the controller on the quorum's leader: it decides requests and commits their records.
+
+    `submit` works only while this node is the active controller. The node owns it.
+    """
 
     def __init__(
         self,
@@ -53,7 +68,7 @@ class ActiveController:
         first_users: AlterCredentials = NO_USERS,
         quorum_heartbeat_s: float = NEVER,
     ) -> None:
-        """`first_users` are created if this is the first controller of a new cluster."""
+        """Create an inactive controller. `first_users` are created if it becomes the first controller of a new cluster."""
         self._cluster = cluster
         self._quorum = quorum
         self._clock = clock
@@ -62,12 +77,13 @@ class ActiveController:
         self._first_users = first_users
         self._states = states
         self._punctual_s = config.session_timeout_s / 4 - quorum_heartbeat_s
-        self._heartbeat_at: dict[NodeId, float] = {}
-        self._term: Term | None = None
+        self._heartbeat_at: dict[NodeId, float] = {}  # the arrival of each broker's last heartbeat
+        self._term: Term | None = None  # in which this node leads the quorum; None if it does not
+        # Holds the speculative image. None while inactive, and after a failure until all proposals have ended.
         self._controller: Controller | None = None
-        self._in_flight: dict[asyncio.Future[int], None] = {}
-        self._last: asyncio.Future[int] | None = None
-        self._part: asyncio.Future[int] | None = None  # the last one of a sweep
+        self._in_flight: dict[asyncio.Future[int], None] = {}  # proposals without an outcome; each resolves to its log index
+        self._last: asyncio.Future[int] | None = None  # the newest of them; later replies wait for it
+        self._part: asyncio.Future[int] | None = None  # the proposal of the newest part of a large failover
         self._timer: asyncio.TimerHandle | None = None
 
     @property
@@ -75,7 +91,10 @@ class ActiveController:
         return self._controller is not None
 
     def activate(self, term: Term) -> None:
-        """The quorum leads in `term` and the published image holds everything that is committed."""
+        """Start to act as the controller in `term`.
+
+        This node must lead the quorum, and the published image must hold everything that is committed.
+        """
         logger.info("this node is the active controller, term %d", term)
         self._term = term
         self._reload()
@@ -89,7 +108,10 @@ class ActiveController:
         self._drop()
 
     async def submit(self, request: Request) -> Answer:
-        """Decide, wait until it is committed, return the answer. Raises ClusterError, including NOT_CONTROLLER."""
+        """Decide on the request, wait until the decision is committed, and return the answer.
+
+        Raises ClusterError, including NOT_CONTROLLER.
+        """
         known: dict[str, set[str] | ClusterError] = {}
         while True:
             try:
@@ -100,6 +122,7 @@ class ActiveController:
                 return await self._commit(decision, is_urgent=not self._note_heartbeat(request))
 
     async def on_process_gone(self, node_id: NodeId) -> None:
+        """Fence a broker whose process has ended, and elect new leaders for its partitions."""
         if self._controller is None:
             return
         decision = self._controller.on_process_gone(node_id, self._clock.now())
@@ -109,7 +132,10 @@ class ActiveController:
             logger.info("left to the next controller: %s", error)
 
     def _create_first_users(self) -> None:
-        """Ahead of the first registration of a broker, after which the cluster is not new any more."""
+        """Propose the first users of a new cluster.
+
+        This must precede the first registration of a broker, after which the cluster is not new any more.
+        """
         assert self._controller is not None
         decision = self._controller.decide(self._first_users, self._clock.now())
         self._last = self._propose(self._command(decision))
@@ -118,6 +144,7 @@ class ActiveController:
     # --- committing
 
     def _ready(self) -> Controller:
+        """Return the controller's core. Raises ClusterError if this node is not active, or too many proposals are in flight."""
         if self._controller is None:
             raise ClusterError(ErrorCode.not_controller, "this node is not the active controller")
         if len(self._in_flight) >= IN_FLIGHT_MAX:
@@ -125,7 +152,10 @@ class ActiveController:
         return self._controller
 
     def _note_heartbeat(self, request: Request) -> bool:
-        """True for a punctual heartbeat of a broker in service. Its session is far from its end, so the answer is not urgent."""
+        """Record the time of a heartbeat, and return whether the request is a punctual heartbeat of a broker in service.
+
+        The session of such a broker is far from its end, so the answer is not urgent.
+        """
         if not isinstance(request, BrokerHeartbeat):
             return False
         node_id, now = request.node_id, self._clock.now()
@@ -134,14 +164,15 @@ class ActiveController:
         return is_punctual and not request.want_shutdown and self._cluster.image.is_live(node_id)
 
     async def _commit(self, decision: Decision, *, is_urgent: bool = True) -> Answer:
+        """Propose the decision's records, and return its answer when they and all earlier decisions are committed."""
         if decision.records:
             command = self._command(decision)
             self._check_size(command)
             self._last = self._propose(command)
         last = self._last
         if not decision.records:
-            # No commit proves that this node still leads. After a pause it would confirm sessions that another controller has
-            # ended.
+            # Without a commit, nothing proves that this node still leads. After a pause it would confirm sessions that
+            # another controller has ended.
             await self._confirm_leadership(is_urgent=is_urgent)
         index = await shielded(last) if last is not None else self._cluster.image.index
         return Answer(decision.reply, index)
@@ -156,8 +187,9 @@ class ActiveController:
                 logger.info("fencing broker %d", record.node_id)
 
     def _check_size(self, command: bytes) -> None:
-        """Raises POLICY_VIOLATION for a change that does not fit into the log. It is decided already, so the speculative image is
-        void.
+        """Refuse a change that is too large for the metadata log, with POLICY_VIOLATION.
+
+        The speculative image already contains the change, so it is dropped.
         """
         if len(command) <= COMMAND_BYTES_MAX:
             return
@@ -176,6 +208,10 @@ class ActiveController:
             raise ClusterError(ErrorCode.not_controller, "the quorum did not confirm that this node still leads it")
 
     def _propose(self, command: bytes) -> asyncio.Future[int]:
+        """Propose a command to the quorum, and return a future for its log index.
+
+        If it fails, the speculative image is dropped.
+        """
         assert self._term is not None
         committed: asyncio.Future[int] = asyncio.get_running_loop().create_future()
         self._in_flight[committed] = None
@@ -199,11 +235,12 @@ class ActiveController:
         return committed
 
     def _continue_sweep(self) -> None:
+        """Propose the next part of a large failover, if there is one."""
         if self._controller is not None and (decision := self._controller.continue_sweep()).records:
             self._last = self._part = self._propose(self._command(decision))
 
     def _drop(self) -> None:
-        """Make no more decisions on the speculative image, and answer no more requests from it."""
+        """Discard the speculative image, and fail all requests that wait for its proposals."""
         self._controller = None
         self._heartbeat_at.clear()
         self._last = None
@@ -214,6 +251,7 @@ class ActiveController:
             _fail(committed)
 
     def _reload(self) -> None:
+        """Rebuild the controller's core from the committed image, if this node still leads."""
         if self._term is None:
             return
         self._controller = Controller(self._cluster.image, now=self._clock.now(), config=self._config, new_uuid=self._new_uuid)
@@ -227,7 +265,10 @@ class ActiveController:
         self._timer = asyncio.get_running_loop().call_later(delay, self._on_due, self._clock.now() + delay)
 
     def _on_due(self, due_at: float) -> None:
-        """If this node has stalled, it first reads the heartbeats that arrived meanwhile, and then checks the sessions."""
+        """Run the controller's timer, but first pause briefly if this node has stalled.
+
+        The node then reads the heartbeats that arrived meanwhile before it checks the sessions.
+        """
         if self._clock.now() - due_at > STALL_S:
             self._timer = asyncio.get_running_loop().call_later(READING_S, self._on_timer)
         else:

@@ -42,12 +42,15 @@ def encode_refusal(code: ErrorCode, message: str) -> bytes:
 
 
 def encode_not_controller(leader: NodeId | None) -> bytes:
-    """`leader` is the controller as far as this node knows."""
+    """Encode the answer that this node is not the controller. `leader` is the controller as far as this node knows."""
     return pb.ControllerAnswer(other_controller=-1 if leader is None else leader).SerializeToString()
 
 
 def read_answer(data: bytes) -> Answer:
-    """Raises ClusterError or NotController, and PeerGone for bytes that are no answer, as if their sender were gone."""
+    """Decode the controller's answer.
+
+    Raises ClusterError for a refusal, NotController, and PeerGone for bytes that are no answer, as if their sender were gone.
+    """
     answer = parsed(pb.ControllerAnswer, data)
     if answer.HasField("other_controller"):
         raise NotController(answer.other_controller)

@@ -44,7 +44,10 @@ Send = Callable[[Request], Awaitable[Answer]]
 
 
 class BrokerSession:
-    """Owned by the node. It runs from the start until the controller permits the stop."""
+    """The task that registers this broker with the active controller and sends its heartbeats.
+
+    The node owns it. It runs from the start until the controller permits the stop.
+    """
 
     def __init__(
         self,
@@ -63,10 +66,11 @@ class BrokerSession:
         on_outdated: Callable[[], object] = lambda: None,
         on_behind: Callable[[NodeId], Awaitable[None]] | None = None,
     ) -> None:
-        """`is_ready`: whether the controller knows everything that it must know before it lets this broker lead.
+        """Create a session that is not started yet.
 
+        `is_ready` returns whether the controller knows everything that it must know before it lets this broker lead.
         `on_outdated` is called repeatedly while the broker is outdated. `on_behind` is called with the controller's id while the
-        metadata of its answer is late.
+        metadata that its answer names has not arrived.
         """
         self._on_behind = on_behind
         self._on_outdated = on_outdated
@@ -81,16 +85,16 @@ class BrokerSession:
         self._clock = clock
         self._interval_s = heartbeat_interval_s
         self._timeout_s = session_timeout_s
-        self._confirmed_at = float("-inf")
+        self._confirmed_at = float("-inf")  # when the last confirmed heartbeat was sent; the session timeout counts from here
         self._was_held = False  # a controller has answered since the last session ended
         self._wake = asyncio.Event()
         self._task: asyncio.Task[None] | None = None
-        self._registered_level = -1
+        self._registered_level = -1  # the cluster's level at the last registration
         self._outdated_until = float("-inf")
         self._answered_index = 0  # of the controller's image at the last heartbeat
-        self.broker_epoch: BrokerEpoch = -1
+        self.broker_epoch: BrokerEpoch = -1  # of this process's registration; -1 while it has none
         self.controller: NodeId = -1  # the node that holds this session, or held the last one
-        self.fenced = True
+        self.fenced = True  # according to the controller's last answer; True until the first one
         self.services = 0  # increases when the controller unfences this broker, or confirms it after it may have fenced it
         self.has_cpu: Callable[[], bool] = lambda: False  # called for each heartbeat; `SlowNodes` sets it
         self.want_shutdown = False
@@ -104,21 +108,27 @@ class BrokerSession:
 
     @property
     def is_fresh(self) -> bool:
-        """False if the controller may have given the partitions of this node to others without its knowledge."""
+        """Whether this broker is unfenced, and was confirmed by the controller within the session timeout.
+
+        If not, the controller may have given its partitions to other nodes without its knowledge.
+        """
         return not self.fenced and self._clock.now() - self._confirmed_at < self._timeout_s
 
     @property
     def is_lost(self) -> bool:
-        """True if no controller has confirmed this broker for longer than any election takes."""
+        """Whether no controller has confirmed this broker for longer than any election takes."""
         return self._clock.now() - self._confirmed_at > LOST_SESSIONS * self._timeout_s
 
     @property
     def is_outdated(self) -> bool:
-        """True if others may lead this broker's partitions, and its image cannot show it, as when its disk hangs."""
+        """Whether other nodes may lead this broker's partitions while its image cannot show that, as when its disk hangs."""
         return self._clock.now() < self._outdated_until and not self.is_fresh
 
     async def request_stop(self, timeout_s: float) -> bool:
-        """Hand over all leadership. True if the controller permitted the stop within the timeout."""
+        """Request the controller to move all leadership away from this broker.
+
+        Return True if the controller permitted the stop within the timeout.
+        """
         self.want_shutdown = True
         self._wake.set()
         return await wait_at_most(self.may_shut_down, timeout_s)
@@ -159,12 +169,16 @@ class BrokerSession:
             await stream.close()
 
     async def _close_when_replaced(self, stream: PeerStream) -> None:
-        """A paused controller does not answer, and the session timeout of the new one runs already."""
+        """Close the session's stream as soon as another node leads the quorum.
+
+        A paused controller does not answer, and the session timeout of the new one runs already.
+        """
         while self._cluster.leader in (None, stream.node_id):
             await self._cluster.wait_for_change(self._timeout_s)
         await stream.close()
 
     async def _serve(self, send: Send) -> None:
+        """Register when necessary, and send heartbeats, until `send` raises an error."""
         while True:
             if self.broker_epoch < 0 or self._registered_level != self._cluster.image.level:
                 await self._register(send)
@@ -204,6 +218,7 @@ class BrokerSession:
         await self._take(answer, sent_at)
 
     async def _take(self, answer: Answer, sent_at: float) -> None:
+        """Handle the answer to a heartbeat: wait for the metadata that it names, then renew the session and note any fencing."""
         assert isinstance(answer.reply, BrokerHeartbeatReply)
         self._was_held = True
         if answer.reply.fenced:
@@ -211,7 +226,7 @@ class BrokerSession:
             if self.services and not self._has_applied_answer():
                 self._note_outdated()
         self._answered_index = answer.index
-        # We may have been fenced and let in again: until our image shows who leads what since, nothing is confirmed.
+        # The broker may have been fenced and unfenced meanwhile. Confirm nothing until its image shows the present leaders.
         if not await self._wait_for_metadata():
             return
         self._outdated_until = float("-inf")
@@ -223,7 +238,10 @@ class BrokerSession:
             self.may_shut_down.set()
 
     async def _wait_for_metadata(self) -> bool:
-        """No heartbeat is sent meanwhile, so a source that has failed must be replaced long before the session ends."""
+        """Wait until the image has reached the index in the controller's last answer. Return False after a session timeout.
+
+        No heartbeat is sent meanwhile, so a failed source of metadata must be replaced long before the session ends.
+        """
         parts = 1 if self._on_behind is None else SOURCE_CHECKS
         for _ in range(parts):
             if await self._cluster.wait_until(lambda _: self._has_applied_answer(), self._timeout_s / parts):
@@ -253,9 +271,10 @@ class BrokerSession:
             raise PeerGone(f"no answer within {self._timeout_s:.1f} s") from None
 
     async def _send_local(self, request: Request) -> Answer:
-        """A controller without a majority refuses. One that is silent waits for its disk, and does not notice a successor.
+        """Send a request to the controller on this node, and mark the broker as outdated if no answer comes in time.
 
-        The silence is counted in intervals, so a pause of the whole process counts as one, however long it is.
+        A controller without a majority refuses. One that is silent waits for its disk, and does not notice a successor. The
+        silence is counted in intervals, so a pause of the whole process counts as one, however long it is.
         """
         loop = asyncio.get_running_loop()
         timer: asyncio.TimerHandle
@@ -279,11 +298,11 @@ class BrokerSession:
         self._wake.clear()
 
     def _has_applied_answer(self) -> bool:
-        """False if a session timeout was not enough to apply what the controller knew at the last heartbeat."""
+        """Return whether this node's image contains all that the controller knew at the last heartbeat."""
         return self._cluster.image.index >= self._answered_index
 
     def _sees_itself(self) -> bool:
-        """Whether this node's registration is in its image. Then all earlier decisions about this node have been applied."""
+        """Return whether this node's registration is in its image. All earlier decisions about the node are then applied."""
         broker = self._cluster.image.broker(self._registration.node_id)
         return broker is not None and broker.broker_epoch == self.broker_epoch
 

@@ -1,4 +1,4 @@
-"""A change of the quorum's voters as messages between two nodes."""
+"""Encodes and decodes a change of the quorum's voters, and its outcome, as messages between two nodes."""
 
 from quorumlog.host.ports import PeerGone
 from quorumlog.proto import peers_pb2 as pb
@@ -18,7 +18,7 @@ CODES = {
 
 
 class NotLeader(Exception):
-    """The receiver does not lead the quorum. Another node may."""
+    """Raised if the node that received a request does not lead the quorum. Another node may."""
 
 
 def encode_change(change: VoterChange, timeout_s: float) -> bytes:
@@ -31,7 +31,7 @@ def encode_change(change: VoterChange, timeout_s: float) -> bytes:
 
 
 def read_change(data: bytes) -> tuple[VoterChange, float]:
-    """The change, and the seconds to wait. Raises PeerGone for bytes that are no change."""
+    """Decode a request to change the voters into the change and its timeout in seconds. Raises PeerGone for invalid bytes."""
     message = parsed(pb.VoterChange, data)
     if message.kind == message.UPDATE:
         return UpdateVoter(message.node_id, message.storage_id, message.address), message.timeout_ms / 1000
@@ -47,7 +47,7 @@ def encode_outcome(outcome: ChangeOutcome, reason: str) -> bytes:
 
 
 def read_outcome(data: bytes) -> tuple[ChangeOutcome, str]:
-    """Raises NotLeader, and PeerGone for bytes that are no answer."""
+    """Decode the outcome of a change of the voters, and its reason. Raises NotLeader, and PeerGone for invalid bytes."""
     message = parsed(pb.VoterChangeOutcome, data)
     if message.outcome == message.NOT_LEADER:
         raise NotLeader

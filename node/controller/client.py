@@ -22,7 +22,10 @@ CALL_TIMEOUT_S = 5.0
 
 
 class ControllerClient:
-    """On every node: sends requests to the active controller, and searches for it until the timeout."""
+    """The client through which any node sends requests to the active controller.
+
+    It searches for the controller until the timeout.
+    """
 
     def __init__(
         self, node_id: NodeId, voters: list[NodeId], cluster: ClusterView, peers: Peers, local: ActiveController | None
@@ -35,27 +38,33 @@ class ControllerClient:
         self._guess = voters[0]
 
     def target(self) -> int:
-        """The node that is most likely the active controller."""
+        """Return the id of the node that is most likely the active controller."""
         leader = self._cluster.leader
         return self._guess if leader is None else leader
 
     def on_voters(self, voters: Sequence[int]) -> None:
-        """The quorum has other voters than before."""
+        """Replace the list of voters among which the controller is searched for."""
         self._voters = sorted(voters)
 
     def on_wrong_target(self, target: NodeId, hint: int = -1) -> None:
-        """The target was not the controller, or did not respond. Without a hint the next voter is tried, never the same one."""
+        """Choose the next node to try, after `target` was not the controller or did not respond.
+
+        That is `hint`, or without one the next voter.
+        """
         self._guess = hint if hint >= 0 else voter_after(target, self._voters)
 
     async def request(self, request: Request, *, timeout_s: float) -> Reply:
-        """The committed reply, when its effects are in this node's own image, too.
+        """Send a request to the controller, and return its committed reply once this node's image has the effects, too.
 
         Raises ClusterError: the controller's refusal, or REQUEST_TIMED_OUT if no controller was found in time.
         """
         return (await self.answer(request, timeout_s=timeout_s)).reply
 
     async def answer(self, request: Request, *, timeout_s: float) -> Answer:
-        """As `request`, with the index of the image that the reply speaks of. This node's image may be late after all."""
+        """Send a request as `request` does, and return the reply with the metadata index that contains its effects.
+
+        The wait for this node's image ends after 2 s at most, so the image may still be behind that index.
+        """
         try:
             async with asyncio.timeout(timeout_s):
                 answer = await self._send(request)
@@ -91,7 +100,7 @@ class ControllerClient:
             raise
 
     async def submit_local(self, request: Request) -> Answer:
-        """The answer of the controller on this very node. Raises ClusterError, or NotController."""
+        """Submit a request to the controller on this node, and return its answer. Raises ClusterError or NotController."""
         if self._local is None:
             raise NotController(-1)
         try:

@@ -18,6 +18,8 @@ Subscriber = Callable[[Image, Image, tuple[Record, ...] | None], None]
 
 
 class ClusterView:
+    """This node's newest metadata image and the quorum's leader, with notifications when they change."""
+
     def __init__(self, cluster_id: str) -> None:
         self.image = Image(cluster_id=cluster_id)
         self.leader: NodeId | None = None  # the quorum's leader, which is the active controller once it has applied its own no-op
@@ -31,6 +33,7 @@ class ClusterView:
         self._subscribers.append(subscriber)
 
     def publish(self, image: Image, records: tuple[Record, ...] | None) -> None:
+        """Make `image` the node's current image, and notify subscribers and waiting tasks."""
         old, self.image = self.image, image
         self.history.on_image(old, image, records)
         for subscriber in self._subscribers:

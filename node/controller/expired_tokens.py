@@ -1,4 +1,4 @@
-"""Removes expired delegation tokens from the metadata (KIP-48). They are not valid any more before that."""
+"""Removes expired delegation tokens from the metadata (KIP-48). A token is invalid as soon as it expires."""
 
 import logging
 from contextlib import suppress
@@ -19,7 +19,10 @@ logger = logging.getLogger(__name__)
 
 
 async def remove_expired_tokens(controller: ActiveController, cluster: ClusterView, clock: Clock) -> None:
-    """Runs on each voter as long as the node lives. Only the active controller has work."""
+    """Delete expired delegation tokens once a minute, while this node is the active controller.
+
+    Runs on each voter as long as the node lives.
+    """
     while True:
         await sleep(CHECK_EVERY_S)
         if not controller.is_active:

@@ -20,15 +20,18 @@ SUSPICION_S = 0.5
 
 
 class FailureDetector:
-    """Owned by the node. A node is suspected until it is fenced, responds again, or SUSPICION_S have passed."""
+    """The prober that finds out whether the process of a node with a broken connection has ended.
+
+    A node is suspected until it is fenced, responds again, or SUSPICION_S have passed. The node owns the detector.
+    """
 
     def __init__(self, cluster: ClusterView, peers: Peers) -> None:
         self._cluster = cluster
         self._peers = peers
-        self._until: dict[NodeId, float] = {}
+        self._until: dict[NodeId, float] = {}  # when the suspicion of each node ends, by the loop's time
 
     async def examine(self, node_id: NodeId) -> bool:
-        """The connection to the node broke. Suspect it, and return whether its process has ended."""
+        """Suspect a node whose connection has broken, probe its port, and return whether its process has ended."""
         self._until[node_id] = asyncio.get_running_loop().time() + SUSPICION_S
         for _ in range(PROBES):  # a dying process closes its sockets one by one
             if await self._peers.is_refused(node_id):
@@ -38,7 +41,7 @@ class FailureDetector:
         return False
 
     async def settled(self) -> None:
-        """Return when the image is right about all suspects; at once if there are none."""
+        """Wait until no node is suspected any more: each is fenced, has responded, or its suspicion has expired."""
         while (deadline := self._pending()) is not None:
             await self._cluster.wait_for_change(min(deadline, PROBE_PAUSE_S))  # a probe can end a suspicion, too
 
@@ -47,7 +50,7 @@ class FailureDetector:
         return self._pending() is not None
 
     def _pending(self) -> float | None:
-        """Seconds until the last suspicion ends, or None."""
+        """Drop the suspicions that have ended, and return the seconds until the last one ends; None if there is none."""
         now, image = asyncio.get_running_loop().time(), self._cluster.image
         self._until = {node: until for node, until in self._until.items() if until > now and image.is_live(node)}
         return max(self._until.values()) - now if self._until else None

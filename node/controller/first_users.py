@@ -30,7 +30,10 @@ KNOWN = ("name", "iterations", "salt", *PASSWORDS)
 
 
 def parse_users(texts: Iterable[str]) -> AlterCredentials:
-    """Raises ValueError, whose message contains no password."""
+    """Parse the values of `--add-scram` into a request that creates these users.
+
+    Raises ValueError, whose message contains no password.
+    """
     users = [_parse_user(text) for text in texts]
     if len({(user.user, user.mechanism) for user in users}) < len(users):
         raise ValueError("--add-scram gives a user two credentials of the same mechanism")
@@ -76,14 +79,14 @@ def _password(fields: dict[str, str]) -> str:
 
 
 def save_first_users(store: KVStore, users: AlterCredentials) -> None:
-    """The caller syncs the store."""
+    """Write the credentials of the cluster's first users to the store. The caller syncs the store."""
     batch = WriteBatch()
     batch.put(KEY, json.dumps([_fields(change) for change in users.changes]).encode())
     store.write(batch)
 
 
 def first_users(store: KVStore) -> AlterCredentials:
-    """Without any change if none were given."""
+    """Read the cluster's first users from the store, as a request that creates them. It is empty if none were given."""
     return AlterCredentials(tuple(_change(*fields) for fields in json.loads(store.get(KEY) or b"[]")))
 
 

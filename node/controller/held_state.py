@@ -20,17 +20,26 @@ CALL_TIMEOUT_S, IMAGE_TIMEOUT_S = 2.0, 1.0
 
 
 class StateRequests:
-    """Owned by the node, which sends these requests as the controller, and answers them as a leader."""
+    """Both ends of the call by which the controller learns which features have data in a topic's partitions.
+
+    The node owns it. It sends these requests as the controller, and answers them as a leader.
+    """
 
     def __init__(
         self, node_id: NodeId, cluster: ClusterView, peers: Peers, features_in: Callable[[PartitionState], Iterable[str] | None]
     ) -> None:
-        """`features_in` returns None for a partition that this node does not lead."""
+        """Start to serve the call.
+
+        `features_in` returns the features with data in a partition, or None if this node does not lead it.
+        """
         self._node_id, self._cluster, self._peers, self._features_in = node_id, cluster, peers, features_in
         peers.serve_call(METHOD, self._on_call)
 
     async def read(self, topics: Sequence[str]) -> dict[str, set[str] | ClusterError]:
-        """The names of the features by topic. For a topic with a partition whose leader does not respond, the error."""
+        """Query the partitions' leaders, and return for each topic the names of the features that have data in it.
+
+        A topic gets an error instead if the leader of one of its partitions does not respond.
+        """
         image, found = self._cluster.image, {topic: set[str]() for topic in topics}
         leaders = {
             (topic, index): state.leader

@@ -32,7 +32,10 @@ STEP = (
 
 
 class IgnoredRules:
-    """Owned by the node's process, which gives it each image, and calls `check` once."""
+    """The safety check that refuses to start a node without authentication in a cluster that has users or ACLs.
+
+    The node's process owns it, gives it each image, and calls `check` once.
+    """
 
     def __init__(self, config: NodeConfig, store: KVStore, generation: int) -> None:
         self._config = config
@@ -54,7 +57,7 @@ class IgnoredRules:
             self._registrations = [*earlier[-1:], own]
 
     def check(self, image: Image) -> str | None:
-        """Why the node must not serve clients, or None. `image` is the first one that is current."""
+        """Return the reason why the node must not serve clients, or None. `image` is the first one that is current."""
         if self._is_old and self._store.get(KEY) is None:
             self._remember(YES if not _has_rules(image) or self._ran_open() else NO)
         self._is_tolerated = self._store.get(KEY) == YES
@@ -67,9 +70,10 @@ class IgnoredRules:
         return None
 
     def _ran_open(self) -> bool:
-        """The registration of the previous process has the names of its listeners, which are usually their protocols.
+        """Infer whether this node ran without authentication under the earlier version.
 
-        If they are not, a first user shows that the cluster was formatted to be a secured one.
+        The registration of the previous process has the names of its listeners, which are usually their protocols. If they are
+        not, a first user shows that the cluster was formatted to be a secured one.
         """
         if len(self._registrations) > 1:
             names = {listener.name for listener in self._registrations[0].listeners}

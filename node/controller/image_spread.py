@@ -15,7 +15,7 @@ WAIT_S = 1.0  # a node that does not respond delays others no longer than this; 
 
 
 class ImageSpread:
-    """Owned by the node."""
+    """Both ends of the call by which a node waits until the other nodes have applied a metadata change. The node owns it."""
 
     def __init__(self, node_id: NodeId, cluster: ClusterView, peers: Peers) -> None:
         self._node_id = node_id

@@ -1,5 +1,4 @@
-"""How brokers that are not voters follow the metadata log: one stream from a voter, with a snapshot first, then each committed
-change.
+"""Streams the metadata log from a voter to a broker that is not a voter: first a snapshot, then each committed change.
 
 A voter sends only what it has applied, and that is committed. An observer keeps the image in memory. After a restart it begins
 with a snapshot again. If it only changes to another voter, it gets the changes that it has missed.
@@ -41,6 +40,8 @@ NO_IMAGE = -1  # below the index of an empty image
 
 @dataclass
 class _Change:
+    """One committed entry of the metadata log, which turns the image at `after_index` into the image at `index`."""
+
     after_index: int
     index: int
     time_ms: int
@@ -52,14 +53,14 @@ class _Change:
 
 
 class MetadataPublisher:
-    """On every voter: serves the streams of observers."""
+    """The server, on every voter, that streams committed metadata to observers."""
 
     def __init__(self, cluster: ClusterView, peers: Peers, addresses: VoterAddresses) -> None:
         self._cluster = cluster
         self._peers = peers
         self._addresses = addresses
         self._queues: dict[int, tuple[deque[bytes], asyncio.Event]] = {}
-        self._recent: deque[_Change] = deque()
+        self._recent: deque[_Change] = deque()  # the newest changes without a gap, for observers that resume
         self._recent_records = 0
         self._snapshot: bytes | None = None  # of the present image, for observers that start together
 
@@ -90,6 +91,7 @@ class MetadataPublisher:
             wake.set()
 
     def _updates_after(self, index: int) -> list[bytes]:
+        """Return the messages that update an observer from `index`: the missed changes if they are kept, else a snapshot."""
         image = self._cluster.image
         if index >= image.index:
             return [pb.MetadataUpdate(index=image.index, snapshot=b"").SerializeToString()]
@@ -104,7 +106,7 @@ class MetadataPublisher:
             await self._serve(stream, parsed(pb.MetadataIndex, await stream.receive()).index)
 
     async def _serve(self, stream: PeerStream, held_index: int = NO_IMAGE) -> None:
-        """Runs until the observer disconnects or is too far behind. It connects again and begins with a snapshot."""
+        """Send metadata updates to one observer until it disconnects or is too far behind. The observer then connects again."""
         queue = deque(self._updates_after(held_index))
         if self._addresses.logged:
             queue.append(_voters(self._addresses))
@@ -128,11 +130,11 @@ class MetadataPublisher:
 
 
 class MetadataObserver:
-    """On a broker that is not a voter: keeps its image equal to that of a voter."""
+    """The task that keeps the image of a broker that is not a voter up to date, from the stream of a voter."""
 
     def __init__(self, machine: MetadataMachine, addresses: VoterAddresses, peers: Peers, tasks: Tasks) -> None:
         self._tasks = tasks
-        self._turn = self._answered_turn = -1
+        self._turn = self._answered_turn = -1  # numbers of the last connection attempt, and of the last with a message
         self._machine = machine
         self._addresses = addresses
         self._peers = peers
@@ -148,12 +150,15 @@ class MetadataObserver:
         await cancelled(self._task)
 
     async def avoid(self, node_id: NodeId) -> None:
-        """The node is slow. If the metadata comes from it, change to another voter, or all changes would arrive late."""
+        """Change to another voter if the metadata comes from the slow node `node_id`. Otherwise all changes would arrive late."""
         if self._stream is not None and self._stream.node_id == node_id and len(self._addresses.voters) > 1:
             await self._stream.close()
 
     async def change_to(self, voter: NodeId) -> None:
-        """That voter has metadata that the present one has not sent, perhaps because it is dead or cut off from the quorum."""
+        """Change the source of metadata to `voter`, which has changes that the present source has not sent.
+
+        That source may be dead, or disconnected from the quorum. Nothing happens before the first snapshot has arrived.
+        """
         is_first_snapshot_due = self._answered_turn < 0  # it can be large
         if self._stream is not None and self._stream.node_id != voter and not is_first_snapshot_due:
             self._preferred = voter

@@ -10,7 +10,10 @@ from .client import ControllerClient
 
 
 class ProducerIds:
-    """Owned by the node. The rest of a block is lost when the process ends: only uniqueness matters."""
+    """This node's supply of unique producer ids, which it gets from the controller in blocks.
+
+    The rest of a block is lost when the process ends: only uniqueness matters.
+    """
 
     def __init__(self, controller: ControllerClient, session: BrokerSession, node_id: NodeId) -> None:
         self._controller = controller
@@ -21,7 +24,7 @@ class ProducerIds:
         self._lock = asyncio.Lock()
 
     async def take(self, timeout_s: float) -> int:
-        """An id that no producer of this cluster has had. Raises ClusterError if there is no block in time."""
+        """Return an id that no producer of this cluster has had. Raises ClusterError if no new block arrives in time."""
         async with self._lock:
             if self._next >= self._end:
                 request = AllocateProducerIds(node_id=self._node_id, broker_epoch=self._session.broker_epoch)

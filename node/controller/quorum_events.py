@@ -28,7 +28,7 @@ def quorum_config(config: NodeConfig) -> QuorumConfig:
 
 
 class QuorumEvents:
-    """Called by the quorum on its own thread; notifies the cluster view and the controller on the loop."""
+    """The bridge that passes the quorum's events from its thread to the cluster view and the controller on the event loop."""
 
     def __init__(
         self,
@@ -39,7 +39,7 @@ class QuorumEvents:
         deactivate: Callable[[], None],
         on_voters: Callable[[tuple[int, ...], Mapping[int, str]], None],
     ) -> None:
-        """`deliver` has a call made on the loop. `activate` gets the term in which this node leads the quorum."""
+        """Store the callbacks. `deliver` runs a function on the event loop; `activate` gets the term in which this node leads."""
         self._cluster = cluster
         self._deliver = deliver
         self._activate = activate
@@ -56,6 +56,7 @@ class QuorumEvents:
         self._deliver(lambda: self._on_voters(voters, addresses))
 
     def on_voters_committed(self, index: int, time_ms: int, before: Admitted | None, after: Admitted) -> None:
+        """Record a committed change of the voters, or of their addresses, in the cluster's history of events."""
         if before is None:  # the first leader of a cluster names the voters that have elected it
             return
         old, new = (one.voter_ids or tuple(voter for voter, _ in one.voters) for one in (before, after))

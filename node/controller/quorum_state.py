@@ -1,5 +1,6 @@
-"""The state of the metadata quorum according to its leader, on any node: the leader, the commit index, the position of each
-voter and of each learner. Its leader also changes the voters.
+"""Lets any node read the state of the metadata quorum, and change its voters, through the quorum's leader.
+
+The state consists of the leader, the commit index, and the position of each voter and learner.
 """
 
 import asyncio
@@ -37,13 +38,16 @@ NO_ADDRESSES = f"nodes of older versions would forget it: raise {FEATURE} to {AD
 
 @dataclass(frozen=True, slots=True)
 class VoterState:
+    """The position of one voter or learner in the metadata log, according to the quorum's leader."""
+
     node_id: NodeId
     last_index: int  # 0: not known yet
-    storage_id: UUID = NO_STORAGE  # with which the voter counts; a voter whose disk was replaced does not for a while
+    storage_id: UUID = NO_STORAGE  # of the admitted disk; after a disk was replaced, the voter does not count for a while
     is_voter: bool = True  # otherwise a learner
 
     @property
     def counts(self) -> bool:
+        """Whether this member counts for majorities: it is a voter with an admitted disk."""
         return self.is_voter and self.storage_id != NO_STORAGE
 
 
@@ -56,7 +60,10 @@ class QuorumState:
 
 
 class QuorumView:
-    """On every node; `driver` is the quorum's on a voter."""
+    """Every node's access to the quorum's leader, to describe the quorum and to change its voters.
+
+    `driver` is None on a node that does not keep the metadata log.
+    """
 
     def __init__(
         self,
@@ -81,22 +88,25 @@ class QuorumView:
 
     @property
     def is_voter(self) -> bool:
-        """By this node's log: later voters are not in its configuration."""
+        """Whether this node is a voter according to its own log. A voter that was added later is not in its configuration."""
         return self._driver is not None and self._node_id in self._driver.status().voters
 
     async def state(self, *, timeout_s: float) -> QuorumState:
-        """The state according to the leader. Raises REQUEST_TIMED_OUT if none was found in time."""
+        """Fetch the state of the quorum from its leader. Raises REQUEST_TIMED_OUT if no leader was found in time."""
         return await self._answered(self._request_state, timeout_s=timeout_s)
 
     async def change(self, change: VoterChange, *, timeout_s: float) -> None:
-        """Return when the change of the voters is committed. Raises ClusterError with the reason why it is not."""
+        """Add, remove or update a voter, and wait until the change is committed.
+
+        Raises ClusterError with the reason if it is not.
+        """
         request = partial(self._request_change, change, timeout_s)
         outcome, reason = await self._answered(request, timeout_s=timeout_s + CALL_TIMEOUT_S)
         if outcome is not ChangeOutcome.COMMITTED:
             raise ClusterError(CODES[outcome], reason)
 
     async def _answered(self, request: Callable[[], Awaitable[Answer]], *, timeout_s: float) -> Answer:
-        """What the leader answers, whichever node that is. Raises REQUEST_TIMED_OUT."""
+        """Repeat `request` until the quorum's leader answers, and return the answer. Raises REQUEST_TIMED_OUT."""
         retry = until_answered((NotLeader, PeerGone), pause_s=RETRY_PAUSE_S, sleep=self._cluster.wait_for_change)
         try:
             async with asyncio.timeout(timeout_s):
@@ -114,7 +124,10 @@ class QuorumView:
         await self.change(UpdateVoter(self._node_id, address=str(address)), timeout_s=CALL_TIMEOUT_S)
 
     async def _request_change(self, change: VoterChange, timeout_s: float) -> tuple[ChangeOutcome, str]:
-        """Raises NotLeader, and PeerGone. After PeerGone the change may have been made: then the next answer says so."""
+        """Send a change of the voters to the presumed leader, once, and return the outcome with its reason.
+
+        Raises NotLeader or PeerGone. After PeerGone the change may have been made; the next answer then says so.
+        """
         target = self._controller.target()
         try:
             if target == self._node_id:
@@ -129,6 +142,10 @@ class QuorumView:
         return await self._change_here(*read_change(request))
 
     async def _change_here(self, change: VoterChange, timeout_s: float) -> bytes:
+        """Change the voters through this node's quorum, and return the encoded outcome.
+
+        Return empty bytes if this node does not lead.
+        """
         if self._driver is None or not self._driver.status().active:
             return b""
         has_addresses = self._cluster.image.level >= ADDRESSES
@@ -161,6 +178,7 @@ class QuorumView:
         return self._own()
 
     def _own(self) -> bytes:
+        """Return the encoded state of the quorum; empty bytes if this node does not lead it."""
         status = self._driver.status() if self._driver is not None else None
         if status is None or not status.active:
             return b""
@@ -175,7 +193,7 @@ class QuorumView:
 
 
 def read_state(data: bytes) -> QuorumState:
-    """Raises NotLeader, and PeerGone for bytes that are no answer."""
+    """Decode the state of the quorum. Raises NotLeader if the sender does not lead, and PeerGone for invalid bytes."""
     state = parsed(pb.QuorumState, data)
     if not state.members:
         raise NotLeader

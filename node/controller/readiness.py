@@ -17,17 +17,17 @@ from .broker_session import BrokerSession
 
 
 class Readiness:
-    """Owned by the node. `image` returns the newest."""
+    """The readiness check behind /readyz. The node owns it; `image` returns the newest metadata image."""
 
     def __init__(self, node_id: NodeId, session: BrokerSession, image: Callable[[], Image]) -> None:
         self._node_id = node_id
         self._session = session
         self._image = image
         self._behind: list[tuple[str, int]] = []  # found by the last search; shrinks as replicas get in sync
-        self._complete_since = -1  # the service, counted by the session, in which all replicas were in sync
+        self._complete_since = -1  # the value of `BrokerSession.services` when all replicas were last found in sync
 
     def lack(self) -> str | None:
-        """What is missing; None if the node is ready."""
+        """Return the reason why the node is not ready, or None if it is ready."""
         session = self._session
         if session.broker_epoch < 0:
             return "not registered with a controller yet"
@@ -43,7 +43,10 @@ class Readiness:
         return None
 
     def _next_behind(self) -> tuple[str, int] | None:
-        """A replica that is not in sync. Searches the image again only when the ones found before are in sync."""
+        """Return the topic and index of a local replica that is not in sync, or None.
+
+        The image is searched again only when the replicas that were found before are in sync.
+        """
         image = self._image()
         while self._behind and not self._is_behind(image, *self._behind[-1]):
             self._behind.pop()

@@ -34,7 +34,10 @@ OLDER_REFUSAL = "has no peer with the id"  # how a node of version 0.2 or older 
 
 
 class SecondNodeCheck:
-    """Owned by the node's process. `peers` are used by nothing else, because the addresses in them change."""
+    """The check that refuses to run this process if another process already has its node id.
+
+    The node's process owns it. Nothing else may use `peers`, because the addresses in them change.
+    """
 
     def __init__(self, config: NodeConfig, peers: GrpcPeers) -> None:
         self._config = config
@@ -53,7 +56,7 @@ class SecondNodeCheck:
         peers.serve_stream(IDENTITY, respond)
 
     async def check(self) -> None:
-        """Raises StorageRefused if another process has this node's id, or had it at an earlier start."""
+        """Check that this node's id is free. Raises StorageRefused if another process has it, or had it at an earlier start."""
         node_id = self._config.node_id
         if not self._file.exists():
             address = await self._registered_address() or self._config.voter_addresses.get(node_id)
@@ -80,7 +83,7 @@ class SecondNodeCheck:
             sync_file(file.fileno())
 
     async def _registered_address(self) -> Address | None:
-        """According to the first voter that knows one."""
+        """Return the address that is registered for this node's id, according to the first voter that knows one."""
         voters = {node: address for node, address in self._config.voter_addresses.items() if node != self._config.node_id}
         async with AsyncExitStack() as stack:
             requests = [await stack.enter_async_context(beside(self._address_at(*voter), IDENTITY)) for voter in voters.items()]
@@ -97,13 +100,14 @@ class SecondNodeCheck:
         return Address(found.host, found.port) if found.host else None
 
     async def _is_taken(self, address: Address) -> bool:
+        """Return whether another process responds at `address` with this node's id."""
         try:
             return (await self._request(self._config.node_id, address)).process != self._process
         except PeerGone as error:
             return OLDER_REFUSAL in str(error)
 
     async def _request(self, node_id: NodeId, address: Address) -> pb.Identity:
-        """Raises PeerGone."""
+        """Connect to the node at `address`, and return the identity that it sends. Raises PeerGone."""
         self._peers.set_address(node_id, address.host, address.port)
         stream = await self._peers.connect(node_id, IDENTITY, TIMEOUT_S)
         try:

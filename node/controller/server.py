@@ -21,7 +21,10 @@ logger = logging.getLogger(__name__)
 
 
 class ControllerServer:
-    """On every voter: answers requests while this node is the active controller, and names the controller otherwise."""
+    """The server, on every voter, for other nodes' requests to the controller.
+
+    It answers them while this node is the active controller, and names the controller otherwise.
+    """
 
     def __init__(
         self, controller: ActiveController, cluster: ClusterView, peers: Peers, failure_detector: FailureDetector
@@ -37,8 +40,9 @@ class ControllerServer:
         self._peers.serve_stream(SESSION, self._on_session)
 
     async def probe_silent_brokers(self) -> None:
-        """A new controller has no sessions yet: find the brokers whose process has ended, without waiting for the session
-        timeout.
+        """Probe the unfenced brokers without a session, and fence those whose process has ended.
+
+        A new controller has no sessions yet, and would otherwise wait for the session timeout.
         """
         image = self._cluster.image
         silent = [node for node, broker in sorted(image.brokers.items()) if not broker.fenced and node not in self._sessions]

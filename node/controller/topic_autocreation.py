@@ -14,7 +14,10 @@ CREATE_TIMEOUT_S = 30.0
 
 
 class FirstUses:
-    """Owned by the node. A refusal is not reported: the client repeats its request."""
+    """The creator of topics that clients use before they exist (auto-creation).
+
+    A refusal is not reported: the client repeats its request. The node owns it.
+    """
 
     def __init__(self, controller: ControllerClient, tasks: Tasks, *, under_way_max: int = UNDER_WAY_MAX) -> None:
         self._controller = controller
@@ -23,7 +26,10 @@ class FirstUses:
         self._under_way: dict[str, None] = {}
 
     def create(self, topics: Iterable[NewTopic]) -> None:
-        """The topics that this node is not creating yet, up to the limit."""
+        """Start to create these topics in the background.
+
+        Topics that this node is already creating, or that exceed the limit, are skipped.
+        """
         room = self._under_way_max - len(self._under_way)
         wanted = {topic.name: topic for topic in topics if topic.name not in self._under_way}  # a client may repeat a name
         new = tuple(wanted.values())[:room]

@@ -42,12 +42,18 @@ KEPT_KEY = b"node/voter-addresses"
 
 
 def kept_addresses(store: KVStore) -> dict[NodeId, Address]:
-    """Those of voters that were added, as version 0.1 has left them. The metadata log names none of them before level 2."""
+    """Read the addresses of added voters that version 0.1 has left in the store.
+
+    The metadata log names none of them before level 2.
+    """
     return {int(node): Address(*pair) for node, pair in json.loads(store.get(KEPT_KEY) or b"{}").items()}
 
 
 class VoterAddresses:
-    """Owned by the node, which listens at `own`."""
+    """This node's address book of the other nodes, which also searches for the voters when no leader is reachable.
+
+    The node owns it, and listens at `own`.
+    """
 
     def __init__(
         self,
@@ -60,14 +66,14 @@ class VoterAddresses:
         self._node_id, self._own, self._peers = node_id, own, peers
         self._configured = dict(configured)
         self._voters: tuple[int, ...] = tuple(configured)
-        self._contacts: tuple[NodeId, ...] = ()
+        self._contacts: tuple[NodeId, ...] = ()  # the nodes that may be voters; a search can add to those of the log
         self._on_contacts: tuple[OnVoters, ...] = ()
-        self.logged: dict[int, Address] = {}
+        self.logged: dict[int, Address] = {}  # from the metadata log: the most reliable source
         self.on_logged: Callable[[], None] = lambda: None
-        self._registered: dict[int, Address] = {}
-        self._announced: dict[int, Address] = {}  # by the node itself
-        self._found: dict[int, Address] = dict(kept)  # by others
-        self._used: dict[int, Address] = {}
+        self._registered: dict[int, Address] = {}  # from the brokers' registrations in the image
+        self._announced: dict[int, Address] = {}  # sent by each node itself
+        self._found: dict[int, Address] = dict(kept)  # named by other nodes during a search
+        self._used: dict[int, Address] = {}  # the address to which `Peers` connects now
         self._absent: tuple[NodeId, ...] = ()  # brokers that are fenced
         self._has_leader = False
         self._reaches: Reaches = lambda _: False
@@ -79,7 +85,7 @@ class VoterAddresses:
         self._use_best({*self._configured, *self._found})
 
     def of(self, node_id: NodeId) -> Address | None:
-        """Where the node listens for others."""
+        """Return the address at which the node listens for other nodes, or None if it is unknown."""
         if node_id == self._node_id:
             configured = self._configured.get(node_id, self._own)
             return self.logged.get(node_id, self._own if self._has_address else configured)
@@ -87,7 +93,7 @@ class VoterAddresses:
 
     @property
     def voters(self) -> list[NodeId]:
-        """As the log names them, or the configuration if there is no log yet."""
+        """The sorted ids of the voters, from the metadata log, or from the configuration if there is no log yet."""
         return sorted(self._voters)
 
     # Changes.
@@ -97,11 +103,11 @@ class VoterAddresses:
             self._absent = tuple(node for node, broker in image.brokers.items() if broker.fenced)
             peers = {node: broker.peer for node, broker in image.brokers.items() if broker.peer.host}  # none after a restore
             self._registered = {node: Address(peer.host, peer.port) for node, peer in peers.items()}
-            # Of the voters the log counts: an image from a snapshot may be older than a move, and without voters none is newer.
+            # For voters the log decides. An image from a snapshot may predate a move, and no newer one arrives without them.
             self._use_best(node for node in image.brokers if node not in self._voters or node not in self._used)
 
     def on_voters(self, voters: Sequence[NodeId], addresses: Mapping[NodeId, str]) -> None:
-        """The metadata log names other voters than before, or other addresses."""
+        """Adopt the new voters and addresses that the metadata log names."""
         logger.info("the voters of the metadata quorum are %s", ", ".join(map(str, sorted(voters))))
         before, self.logged = self.logged, {node: parse_address("address", text) for node, text in addresses.items()}
         gone = set(self._voters) - set(voters)
@@ -117,7 +123,7 @@ class VoterAddresses:
                 self._use(node_id, known[0])
 
     def _known(self, node_id: NodeId) -> list[Address]:
-        """All addresses of the node, the most reliable one first."""
+        """Return all known addresses of the node, the most reliable one first."""
         is_fresh = self._has_leader or node_id not in self._voters  # otherwise the image may be older than the configuration
         by_others = (self._registered, self._configured) if is_fresh else (self._configured, self._registered)
         sources = (self.logged, *by_others, self._announced, self._found)
@@ -129,7 +135,10 @@ class VoterAddresses:
             self._peers.set_address(node_id, address.host, address.port)
 
     async def connect(self, node_id: NodeId, service: str, timeout_s: float) -> PeerStream:
-        """As Peers.connect. The node is where it has responded, even if this node has tried another address meanwhile."""
+        """Open a stream as `Peers.connect` does, and keep the address at which the node has responded.
+
+        That address is kept even if the search has tried another one meanwhile.
+        """
         address = self._used.get(node_id)
         stream = await self._peers.connect(node_id, service, timeout_s)
         if address is not None:
@@ -139,19 +148,20 @@ class VoterAddresses:
     # Search.
 
     def find_voters(self, tasks: Tasks, reaches: Reaches, leader: Callable[[], NodeId | None], register: Register) -> None:
-        """As long as this node reaches no leader, fetch the present voters: they may have changed while it was down.
+        """Start a task that fetches the present voters whenever this node reaches no leader.
 
-        `register` has the address of this node written into the log.
+        The voters may have changed while this node was down. `register` has the address of this node written into the log.
         """
         self._reaches = reaches
         tasks.spawn(self._search(reaches, leader, register), "find voters")
 
     def notify_of_voters(self, *contact: OnVoters) -> None:
-        """Call each with the nodes that may be voters, now and whenever they change."""
+        """Register callbacks that receive the nodes that may be voters, now and whenever they change."""
         self._on_contacts, self._contacts = contact, ()
         self._contact(self._voters)
 
     def _contact(self, voters: Iterable[NodeId]) -> None:
+        """Pass the nodes that may be voters to the registered callbacks, if they have changed."""
         contacts = tuple(sorted(voters))
         if contacts != self._contacts:
             self._contacts = contacts
@@ -178,14 +188,17 @@ class VoterAddresses:
                     self._use_another(node_id, is_lost=not self._has_leader)
 
     def _use_another(self, node_id: NodeId, *, is_lost: bool) -> None:
-        """The next address of the node if there is no leader; otherwise the most reliable one."""
+        """Switch to the node's next known address if `is_lost` (no leader is reachable), otherwise to its most reliable one."""
         known, used = self._known(node_id), self._used.get(node_id)
         if known:
             place = known.index(used) + 1 if is_lost and used in known else 0
             self._use(node_id, known[place % len(known)])
 
     async def _fetch_voters(self) -> None:
-        """One answer is enough, unless this node has to announce its address."""
+        """Request the voters and their addresses from the known nodes, one after the other.
+
+        One answer that names this node as a voter is enough, unless this node has to announce its address.
+        """
         voters = {*self._configured, *self._voters} - {self._node_id}
         others = {*self._registered, *self._announced} - voters - {self._node_id}  # all known voters may have moved
         named: set[NodeId] = set()
@@ -229,13 +242,15 @@ class VoterAddresses:
 
     @property
     def _has_address(self) -> bool:
-        """Without `peer_advertised`, it may be one that others cannot use."""
+        """Whether this node's own address is one that others can use. Without `peer_advertised` it may be a wildcard."""
         return self._own.host not in EVERYWHERE and self._own.port > 0
 
     @property
     def _is_misplaced(self) -> bool:
-        """Whether others search for this voter where it does not listen, or nowhere: one that was added before level 2 is neither
-        in the log nor in all configurations. An operator may have given it another address since its start.
+        """Whether this node is a voter that other nodes know at a wrong address, or at none.
+
+        A voter that was added before level 2 is neither in the log nor in all configurations. The log is compared only once after
+        the start, because an operator may give the voter another address later.
         """
         known = self.logged.get(self._node_id, self._own if self._node_id in self._configured else None)
         return self._node_id in self._voters and (self._is_known_elsewhere or (not self._is_settled and known != self._own))
@@ -258,7 +273,7 @@ class VoterAddresses:
             )
 
     async def probe(self, node_id: NodeId, text: str) -> str | None:
-        """Why the node does not have this address; None if it responds there.
+        """Check that the node responds at the address `text`. Return None if it does, otherwise the reason.
 
         This node cannot connect to itself. It only finds out if its port is refused, or belongs to another node that it knows.
         """
@@ -285,7 +300,7 @@ class VoterAddresses:
         return None
 
     async def _refuse_taken(self, address: Address) -> None:
-        """Raises PeerGone if another node responds at this address."""
+        """Check that no other known node responds at `address`. Raises PeerGone if one does."""
         for other in [node for node, used in self._used.items() if used == address and node != self._node_id]:
             try:
                 await (await self._peers.connect(other, SERVICE, CALL_TIMEOUT_S)).close()
@@ -295,7 +310,7 @@ class VoterAddresses:
 
 
 def voter_after(node_id: NodeId, voters: Sequence[NodeId]) -> NodeId:
-    """The next of the sorted voters, or the first one after the last."""
+    """Return the voter that follows `node_id` in the sorted list, or the first one after the last."""
     return next((voter for voter in voters if voter > node_id), voters[0])
 
 
@@ -306,7 +321,7 @@ def addresses_message(known: Mapping[NodeId, Address]) -> pb.VoterAddresses:
 
 
 def read_addresses(message: pb.VoterAddresses) -> dict[NodeId, Address]:
-    """Raises ValueError."""
+    """Decode a message into the address of each voter. Raises ValueError for an invalid address."""
     return {one.node_id: _read_address(one.address) for one in message.voters}
 
 

@@ -1,5 +1,6 @@
-"""The quorum's messages between nodes: one stream to each other voter for the messages of this node, and one to each learner that
-has a stream to this node.
+"""Carries the quorum's messages between nodes.
+
+This node sends on one stream to each other voter, and on one to each learner that has a stream to this node.
 
 The quorum's thread hands over the frames, and tasks on the loop send them. When a stream ends, the quorum is notified. It also
 learns whether the other process has certainly ended (its machine responds, its port refuses connections), because then an
@@ -30,9 +31,10 @@ Connect = Callable[[NodeId, str, float], Awaitable[PeerStream]]
 
 
 class QuorumLink:
-    """Owned by the node of a voter or a learner.
+    """The transport of Raft messages between this node and the other voters and learners.
 
-    `connect` is Peers.connect, or does more. `on_gone(node)` is called when the process of another one has ended.
+    The node of a voter or a learner owns it. `connect` is `Peers.connect`, or a wrapper of it. `on_gone(node)` is called when the
+    process of another node has ended.
     """
 
     def __init__(
@@ -70,7 +72,7 @@ class QuorumLink:
             await cancelled(task)
 
     def on_voters(self, voters: Sequence[NodeId]) -> None:
-        """The quorum has these voters now."""
+        """Open streams to the new voters, and close those that are no longer needed."""
         self._others = [voter for voter in sorted(voters) if voter != self._node_id]
         for peer in self._others:
             self._begin_stream(peer)
@@ -83,7 +85,7 @@ class QuorumLink:
             self._streams[peer] = self._tasks.spawn(self._keep_stream(peer), f"raft to node {peer}")
 
     def _end_if_unused(self, peer: NodeId) -> None:
-        """A node that is neither a voter nor connected may be gone for good."""
+        """Close the stream to a node that is neither a voter nor connected to this node. It may be gone for good."""
         if peer in self._others or self._incoming[peer] or peer not in self._streams:
             return
         assert self._thread is not None
@@ -92,12 +94,16 @@ class QuorumLink:
         self._thread.on_peer_disconnected(peer, process_gone=False)
 
     def reaches(self, leader: NodeId | None) -> bool:
-        """Whether this node leads, or can answer the leader: a leader may send to a node that does not know its address."""
+        """Return whether `leader` is this node, or this node has a stream to it.
+
+        Incoming messages prove nothing: a leader may send to a node that does not know its address.
+        """
         return leader == self._node_id or leader in self._connected
 
     def send(self, peer: NodeId, frame: bytes) -> bool:
-        """Called on the quorum's thread. False if there is no stream, or too many frames wait. The quorum repeats the message
-        later.
+        """Queue a Raft message for the peer. Return False if there is no stream, or too many frames wait.
+
+        Called on the quorum's thread. After False, the quorum repeats the message later.
         """
         queue = self._queues.get(peer)
         if queue is None or peer not in self._connected or len(queue) >= QUEUED_FRAMES_MAX:
@@ -160,7 +166,7 @@ class QuorumLink:
 
     @staticmethod
     async def _watch(stream: PeerStream, wake: asyncio.Event) -> None:
-        """The other node sends nothing on this stream: the first receive returns when the stream ends."""
+        """Set `wake` when the stream ends. The other node sends nothing on it, so the first receive returns only then."""
         try:
             await stream.receive()
         except PeerGone:

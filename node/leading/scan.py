@@ -30,11 +30,11 @@ TURN_STEPS, TURN_S = 50, 0.005  # a turn ends at either limit; simulated time st
 
 
 class SlowRead(ClusterError):
-    """The disk or the object store has not delivered in time. The read can be repeated."""
+    """Raised if the disk or the object store has not delivered records in time. The read can be repeated."""
 
 
 class View(Enum):
-    """Which batches a scan returns."""
+    """The kind of a scan, which decides which batches it returns and what happens at deleted records."""
 
     READABLE = auto()  # as a consumer gets them, also from the object store. Deleted records are skipped
     COMMITTED = auto()  # as READABLE, for a consumer of committed transactions
@@ -44,13 +44,16 @@ class View(Enum):
 
 
 class Scans:
-    """Owned by the node. Each method raises ClusterError: this node does not lead, the log is damaged, or SlowRead."""
+    """The entry point for background reads of the partitions that this node leads.
+
+    A read raises ClusterError if this node does not lead or the log is damaged, and SlowRead after a timeout. The node owns it.
+    """
 
     def __init__(self, effects: Effects, clock: Clock, cold_reads: ColdReads) -> None:
         self._effects, self._clock, self._cold_reads = effects, clock, cold_reads
 
     def on(self, cold_reads: ColdReads) -> "Scans":
-        """The same with other threads, for reads that must not delay followers and coordinators."""
+        """Return a copy that reads on the threads of `cold_reads`, for reads that must not delay followers and coordinators."""
         return Scans(self._effects, self._clock, cold_reads)
 
     def scan(
@@ -64,7 +67,10 @@ class Scans:
         bytes_max: int = maxsize,
         leader_epoch: LeaderEpoch = -1,
     ) -> "Scan":
-        """The batches from `start` to `end`, until they have `bytes_max` bytes. With `leader_epoch`, only in that epoch."""
+        """Return an asynchronous iterator over the batches from `start` to `end`, which stops after `bytes_max` bytes.
+
+        With `leader_epoch`, a read fails unless this node leads in that epoch.
+        """
 
         def attempt(offset: Offset, size: int, prefetched: Prefetched) -> ReadResult | CacheMiss:
             partition.status.check_leads(leader_epoch)
@@ -85,6 +91,7 @@ class Scans:
             await sleep(0)
 
     async def _read(self, partition: Partition, attempt: Callable[[Prefetched], T | CacheMiss]) -> T:
+        """Call `attempt` until it returns a result, and prefetch the data of each cache miss in between."""
         prefetched = Prefetched()
         try:
             while isinstance(found := attempt(prefetched), CacheMiss):
@@ -97,9 +104,10 @@ class Scans:
 
 
 class Scan(AsyncIterator[ReadResult]):
-    """For `async for`. It ends early where nothing can be read yet; `offset` then says how far it has come.
+    """An asynchronous iterator over the reads of one range of a partition's log.
 
-    This is a class because a generator that is left half way would be closed by the garbage collector, at no certain time.
+    It ends early where nothing can be read yet; `offset` then says how far it has come. This is a class because a generator that
+    is left half way would be closed by the garbage collector, at no certain time.
     """
 
     def __init__(self, read: Callable[[Offset, int], Awaitable[ReadResult]], start: Offset, end: Offset, bytes_max: int) -> None:

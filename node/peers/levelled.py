@@ -21,7 +21,10 @@ STREAMS, CALLS = (DESCRIPTOR.services_by_name[name].methods_by_name for name in 
 
 
 class LevelledPeers:
-    """Implements `Peers` over another implementation. Owned by the node."""
+    """A wrapper of `Peers` that translates calls and streams to the older formats while the cluster's level requires it.
+
+    The node owns it.
+    """
 
     def __init__(self, peers: Peers, level: Callable[[], int]) -> None:
         self._peers, self._level = peers, level
@@ -62,7 +65,7 @@ class LevelledPeers:
 
 
 class _Translated:
-    """Implements `PeerStream` over one with older formats."""
+    """A wrapper of `PeerStream` that converts each message to and from an older format."""
 
     def __init__(self, stream: PeerStream, sent: Format | None, received: Format | None) -> None:
         self.node_id = stream.node_id
@@ -86,7 +89,7 @@ def _to_older(older: Format | None, data: bytes) -> bytes:
 
 
 def _from_older(older: Format | None, data: bytes) -> bytes:
-    """Raises PeerGone."""
+    """Convert a message from its older format to Protobuf bytes. Raises PeerGone if it does not parse."""
     try:
         return data if older is None else older.read(data).SerializeToString()
     except (struct.error, DecodeError, ValueError, TypeError, AttributeError) as error:

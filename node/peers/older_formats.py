@@ -19,7 +19,10 @@ from ..config.address import parse_address
 
 
 class Format(NamedTuple):
-    """`read` may raise any error of a parser."""
+    """The converters between one Protobuf message type and its bytes at levels 1 and 2.
+
+    `read` may raise any error of a parser.
+    """
 
     kind: type[Message]
     write: Callable[[Any], bytes]
@@ -62,7 +65,10 @@ def _read_answer(data: bytes) -> Message:
 
 
 def _write_update(update: pb.MetadataUpdate) -> bytes:
-    """Addresses are records with index 0, which observers of level 1 skip."""
+    """Encode a metadata update in the older format.
+
+    Addresses are sent as records with index 0, which observers of level 1 skip.
+    """
     if update.HasField("voters"):
         voters = {one.node_id: f"{one.address.host}:{one.address.port}" for one in update.voters.voters}
         return HEAD.pack(RECORDS, 0) + json.dumps(voters).encode()
@@ -166,7 +172,7 @@ def _read_audit(data: bytes) -> Message:
 
 
 def _with_head(head: list[Any], body: bytes) -> bytes:
-    """A line of JSON, and the body."""
+    """Return `head` as one line of JSON, followed by `body`."""
     return json.dumps(head).encode() + b"\n" + body
 
 

@@ -10,7 +10,7 @@ M = TypeVar("M", bound=Message)
 
 
 def parsed(kind: type[M], data: bytes) -> M:
-    """Raises PeerGone for bytes that are no such message, as if their sender were gone."""
+    """Parse `data` as a Protobuf message of type `kind`. Raises PeerGone for invalid bytes, as if their sender were gone."""
     try:
         return kind.FromString(data)
     except DecodeError as error:
