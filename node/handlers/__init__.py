@@ -1,4 +1,6 @@
-"""One file for each Kafka API. It ends in an entry named `API`, which `node/api_table.py` finds. Helpers are in `shared/`.
+"""The handlers of Kafka's APIs, one file for each.
+
+Each file ends with an entry named `API`, which `node/api_table.py` finds. Code that several handlers use is in `shared/`.
 
 Change here: one API.
 """

@@ -1,6 +1,6 @@
 # AddOffsetsToTxn, v0 to v4
 # v2: PRODUCER_FENCED    v3: flexible    v4: TRANSACTION_ABORTABLE
-"""Adds the partition with a group's offsets to a transaction."""
+"""Adds the partition of `__consumer_offsets` that stores a group's offsets to a transaction."""
 
 from quorumlog.metadata.internal_topics import OFFSETS_TOPIC
 from quorumlog.wire import requests, responses
@@ -29,7 +29,10 @@ async def handle_add_offsets_to_txn(
 
 
 async def _place_of(services: CoordinatorServices, group_id: str) -> TopicPartition:
-    """Creates the offsets topic if it does not exist. Raises COORDINATOR_NOT_AVAILABLE if that is not possible now."""
+    """Return the partition of the offsets topic that stores a group. Creates the topic if it does not exist.
+
+    Raises COORDINATOR_NOT_AVAILABLE if the topic cannot be created now.
+    """
     index = services.groups.partition_of(group_id)
     if index is None:
         await services.groups.find(group_id)

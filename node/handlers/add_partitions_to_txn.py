@@ -49,7 +49,10 @@ async def _add(
     *,
     only_verify: bool,
 ) -> Codes:
-    """A code for each partition: all of them are added, or none."""
+    """Add partitions to one transaction, or only verify that they are in it, and return an error code for each.
+
+    Either all partitions are added, or none.
+    """
     places = places_of(topics)
     refused = _refused(services, call, places)
     if refused:
@@ -67,7 +70,10 @@ async def _add(
 
 
 def _refused(services: CoordinatorServices, call: Call[requests.AddPartitionsToTxn], places: list[TopicPartition]) -> Codes:
-    """The partitions that do not exist, and those to which the client may not write. Later versions come from brokers."""
+    """Return error codes for the partitions that do not exist, or to which the client may not write.
+
+    From version 4 on the request comes from a broker, so topic permissions are not checked.
+    """
     codes: Codes = {}
     for tp in places:
         if call.version < MANY_VERSION and services.authorizer.refuses(
@@ -80,6 +86,7 @@ def _refused(services: CoordinatorServices, call: Call[requests.AddPartitionsToT
 
 
 def _results(topics: Topics, codes: Codes) -> list[responses.AddPartitionsToTxnResultsByTransactionTopicResult]:
+    """Arrange the partitions' error codes by topic for the response."""
     return [
         {
             "name": topic.name,

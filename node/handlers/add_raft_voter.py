@@ -1,5 +1,5 @@
 # AddRaftVoter, v0
-"""Makes a node a voter of the metadata quorum (KIP-853). Returns when that is committed, which includes copying the log.
+"""Makes a node a voter of the metadata quorum (KIP-853). Responds when it has the log and the change is committed.
 
 The addresses in the request are not used: the node has registered its own.
 """

@@ -47,7 +47,10 @@ async def handle_alter_client_quotas(
 
 
 def _changes(entry: requests.AlterClientQuotasEntry) -> QuotaChanges:
-    """Raises INVALID_REQUEST."""
+    """Convert one entry of the request to the quota changes of an entity.
+
+    Raises INVALID_REQUEST if the entity is invalid or a quota is changed twice.
+    """
     for key, times in Counter(change.key for change in entry.ops).items():
         if times > 1:
             raise ClusterError(ErrorCode.invalid_request, f"{key!r} is changed {times} times")
@@ -64,6 +67,7 @@ def _refused(entry: requests.AlterClientQuotasEntry, error: ClusterError) -> res
 
 
 def _entries(changed: Sequence[QuotaChanges], results: Sequence[ItemResult]) -> list[responses.AlterClientQuotasEntry]:
+    """Return the response entries that pair each changed entity with its result."""
     return [
         {"error_code": result.error_code, "error_message": result.error_message, "entity": parts_of(one.entity)}
         for one, result in zip(changed, results, strict=True)

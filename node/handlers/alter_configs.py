@@ -18,6 +18,7 @@ async def handle_alter_configs(services: ControllerServices, call: Call[requests
 
 
 def _changes(resource: requests.AlterConfigsResource, kind: ResourceKind) -> ResourceChanges:
+    """Convert a resource of the request to changes that replace all its settings."""
     changes = tuple(ConfigChange(config.name, ConfigOperation.SET, config.value) for config in resource.configs)
     return ResourceChanges(kind, resource.resource_name, changes, replaces=True)
 

@@ -1,6 +1,6 @@
 # AlterPartitionReassignments, v0 to v1
 # v1: a change of the number of replicas can be forbidden (KIP-860)
-"""Begins to move partitions to other brokers, or cancels a move, through the controller (KIP-455)."""
+"""Starts or cancels moves of partitions to other brokers, through the controller (KIP-455)."""
 
 from itertools import groupby
 
@@ -44,6 +44,7 @@ async def handle_alter_partition_reassignments(
 
 
 def _wanted(topics: tuple[requests.AlterPartitionReassignmentsTopic, ...]) -> tuple[Reassignment, ...]:
+    """Convert the topics of the request to one reassignment per partition. `None` as the replicas cancels a move."""
     return tuple(
         Reassignment(topic.name, one.partition_index, None if one.replicas is None else tuple(one.replicas))
         for topic in topics

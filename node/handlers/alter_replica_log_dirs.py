@@ -1,6 +1,6 @@
 # AlterReplicaLogDirs, v1 to v2
 # v2: flexible
-"""Moves replicas between the directories of this node. It has only one, so only a move to that one succeeds."""
+"""Handles requests to move replicas between log directories. A node has only one, so only a move to that one succeeds."""
 
 from quorumlog.wire import requests, responses
 from quorumlog.wire.acls import Operation, ResourceType
@@ -18,7 +18,7 @@ REFUSED = ErrorCode.cluster_authorization_failed
 def handle_alter_replica_log_dirs(
     services: RecordServices, call: Call[requests.AlterReplicaLogDirs]
 ) -> responses.AlterReplicaLogDirs:
-    # Each partition once: the last directory for it applies, as in Kafka.
+    # If a partition is named several times, its last directory applies, as in Kafka.
     wanted = {
         TopicPartition(topic.name, number): directory.path
         for directory in call.message.dirs
@@ -34,12 +34,13 @@ def handle_alter_replica_log_dirs(
 
 
 def _move(services: RecordServices, tp: TopicPartition, path: str) -> ErrorCode:
+    """Return the error code for moving a replica to `path`. Nothing is moved: it succeeds if the replica is already there."""
     if path != services.config.data_dir:
         return ErrorCode.log_dir_not_found
     try:
         services.replicas.get(tp, services.image)
     except ClusterError as error:
-        # Kafka returns the code that is older than the more exact one.
+        # Kafka returns the older code REPLICA_NOT_AVAILABLE here.
         is_elsewhere = error.code is ErrorCode.not_leader_or_follower
         return ErrorCode.replica_not_available if is_elsewhere else error.code
     return ErrorCode.none

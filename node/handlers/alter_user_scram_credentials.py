@@ -1,7 +1,7 @@
 # AlterUserScramCredentials, v0
 """Creates, replaces and deletes SCRAM credentials of users, through the controller (KIP-554).
 
-The client sends the salted password. It is as good as the password itself, so only what is derived from it is kept.
+The client sends the salted password. That is enough to log in, so only the keys derived from it are stored.
 """
 
 from functools import partial
@@ -25,7 +25,7 @@ SALT_BYTES_MAX = 1_024
 async def handle_alter_user_scram_credentials(
     services: ControllerServices, call: Call[requests.AlterUserScramCredentials]
 ) -> responses.AlterUserScramCredentials:
-    """As in Kafka, there is one result for each user: either all of its changes are made, or none."""
+    """Change SCRAM credentials, and return one result per user. As in Kafka, either all of a user's changes are made, or none."""
     changes: list[CredentialChange] = []
     results: dict[str, ItemResult] = {}
     wishes = [(one.name, partial(_deletion, one)) for one in call.message.deletions]
@@ -42,12 +42,16 @@ async def handle_alter_user_scram_credentials(
 
 
 def _deletion(wanted: requests.AlterUserScramCredentialsDeletion) -> CredentialChange:
-    """Raises ClusterError."""
+    """Convert a requested deletion to a credential change. Raises ClusterError for an unknown mechanism."""
     return CredentialChange(wanted.name, _mechanism(wanted.mechanism), None)
 
 
 def _upsertion(wanted: requests.AlterUserScramCredentialsUpsertion) -> CredentialChange:
-    """Raises ClusterError for what the controller cannot see any more."""
+    """Derive the credential to store from a salted password, and return it as a credential change.
+
+    Raises ClusterError for an unknown mechanism, or a wrong length of the salt or the salted password. The controller never sees
+    the salted password, so it cannot check that.
+    """
     mechanism, salt, salted_password = _mechanism(wanted.mechanism), bytes(wanted.salt), bytes(wanted.salted_password)
     if len(salted_password) != digest_bytes(mechanism):
         message = f"a salted password of {len(salted_password)} bytes; {mechanism.sasl_name} has {digest_bytes(mechanism)}"

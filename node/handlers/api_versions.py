@@ -13,7 +13,7 @@ from quorumlog.wire.errors import ErrorCode
 from ..kafka.api import Api, Call
 from ..kafka.services import ConnectionServices
 
-# What a client of Apache Kafka would find there. Each has one level, because this version always offers it.
+# The features that clients expect of Apache Kafka. Their levels are fixed, because this version always offers them.
 FIXED = (
     Feature("eligible.leader.replicas.version", 0, 1, 1),  # KIP-966
     Feature("group.version", 0, 1, 1),  # KIP-848: informs clients that the new group protocol is offered
@@ -27,9 +27,9 @@ Offered = tuple[ErrorCode, Apis] | tuple[ErrorCode, Apis, tuple[Feature, ...], i
 
 
 def features_of(image: Image) -> tuple[Feature, ...]:
-    """By name."""
+    """Return the cluster's features with their supported ranges and current levels, sorted by name."""
     own = Feature(FEATURE, SUPPORTED.least, SUPPORTED.most, image.level)
-    share = Feature("share.version", 0, 2, 2 if image.level >= SHARE_GROUPS.level else 0)  # KIP-932; 2 has dead letters
+    share = Feature("share.version", 0, 2, 2 if image.level >= SHARE_GROUPS.level else 0)  # KIP-932; 2 adds dead-letter topics
     return tuple(sorted((*FIXED, own, share), key=lambda one: one.name))
 
 

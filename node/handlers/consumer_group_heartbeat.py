@@ -1,6 +1,6 @@
 # ConsumerGroupHeartbeat, v0 to v1
 # v1: regular expressions, member ids from the client (KIP-1082)
-"""The only request of a member in the protocol of KIP-848: it joins, reports its assignment, gets the next one, and leaves."""
+"""Handles the heartbeat with which a KIP-848 member joins its group, reports its assignment, gets the next one, or leaves."""
 
 from collections.abc import Awaitable
 from dataclasses import replace
@@ -36,12 +36,15 @@ def handle_consumer_group_heartbeat(
 
 
 class VisibleTopics:
-    """The topics that a client may describe, for the regular expressions of its group. Computed again only after a change."""
+    """A filter that keeps the topics which a client may describe, for matching a group's regular expressions.
+
+    It caches its last result until the topics or the access rules change.
+    """
 
     def __init__(self, authorizer: Authorizer, client: Client) -> None:
         self._authorizer = authorizer
         self._client = client
-        self._last: tuple[object, tuple[str, ...], tuple[str, ...]] = (None, (), ())
+        self._last: tuple[object, tuple[str, ...], tuple[str, ...]] = (None, (), ())  # access rules, topics, visible topics
 
     def __call__(self, topics: tuple[str, ...]) -> tuple[str, ...]:
         access, allows = self._authorizer.image().access, self._authorizer.allows

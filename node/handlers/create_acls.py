@@ -2,8 +2,8 @@
 # v1: patterns (KIP-290)    v2: flexible    v3: users as resources
 """Creates ACLs, through the controller. Each has its own result.
 
-Kafka refuses this in a cluster that does not enforce ACLs. Here they can be prepared before, and take effect with the setting
-`authorization`.
+Kafka refuses this in a cluster that does not enforce ACLs. Here they can be created in advance, and take effect when the setting
+`authorization` is turned on.
 """
 
 from quorumlog.metadata.access.entries import Acl

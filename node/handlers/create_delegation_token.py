@@ -1,6 +1,6 @@
 # CreateDelegationToken, v1 to v3
 # v2: flexible    v3: tokens for another owner
-"""Creates a credential that expires, for the workers of a user (KIP-48, KIP-373)."""
+"""Creates a delegation token: an expiring credential with which workers authenticate as a user (KIP-48, KIP-373)."""
 
 from quorumlog.metadata.access.entries import DelegationToken
 from quorumlog.metadata.access.requests import PutToken
@@ -15,7 +15,7 @@ from ..kafka.permissions import Permission
 from ..kafka.services import ControllerServices
 from .shared.tokens import change, lifetimes, require_tokens, type_and_name
 
-NOTHING = DelegationToken("", "", (), -1, -1, -1)
+NOTHING = DelegationToken("", "", (), -1, -1, -1)  # fills the fields of an error response
 
 
 async def handle_create_delegation_token(
@@ -40,7 +40,10 @@ async def handle_create_delegation_token(
 
 
 def _owner(services: ControllerServices, call: Call[requests.CreateDelegationToken]) -> str:
-    """Raises DELEGATION_TOKEN_AUTHORIZATION_FAILED for a client that may not create tokens of another user."""
+    """Return the principal that will own the new token: the one in the request, or else the client's own.
+
+    Raises DELEGATION_TOKEN_AUTHORIZATION_FAILED if the client may not create tokens for that user.
+    """
     requester = str(call.client.principal)
     if call.version < 3 or not call.message.owner_principal_name:
         return requester

@@ -17,14 +17,14 @@ from ..kafka.services import ControllerServices
 from .shared.decisions import PARTITION_WEIGHT, decided
 from .shared.timeouts import request_timeout_s
 
-STRICT_FROM = 3  # KIP-599
+STRICT_FROM = 3  # the first version that is refused, not only throttled, if it exceeds the quota (KIP-599)
 
 
 async def handle_create_partitions(
     services: ControllerServices, call: Call[requests.CreatePartitions]
 ) -> responses.CreatePartitions:
     results = []
-    counted = Counter[str]()  # partitions in the client's quota, by topic
+    counted = Counter[str]()  # partitions charged to the client's quota, by topic; refunded if the topic is refused
     async for topics, reply in decided(
         services,
         [_new_partitions(topic) for topic in call.message.topics],
@@ -48,7 +48,7 @@ async def handle_create_partitions(
 def _admits(
     services: ControllerServices, call: Call[requests.CreatePartitions], counted: Counter[str], topic: NewPartitions
 ) -> bool:
-    """Whether the client's quota permits so many new partitions."""
+    """Charge a topic's new partitions to the client's quota, note them in `counted`, and return whether they are allowed."""
     present = services.image.topics.get(topic.name)
     if call.message.validate_only or present is None:
         return True

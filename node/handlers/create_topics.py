@@ -32,12 +32,12 @@ from ..kafka.services import ControllerServices
 from .shared.decisions import PARTITION_WEIGHT, decided, default_partitions, text_weight
 from .shared.timeouts import request_timeout_s
 
-STRICT_FROM = 6  # KIP-599
+STRICT_FROM = 6  # the first version that is refused, not only throttled, if it exceeds the quota (KIP-599)
 
 
 async def handle_create_topics(services: ControllerServices, call: Call[requests.CreateTopics]) -> responses.CreateTopics:
     answers: list[responses.CreateTopicsTopic] = []
-    counted = Counter[str]()  # partitions in the client's quota, by topic
+    counted = Counter[str]()  # partitions charged to the client's quota, by topic; refunded if the topic is refused
     ignored = THROTTLED if services.authorizer.tenant_of(call.client) else ()  # not refused, because a backup can have them
     async for topics, reply in decided(
         services,
@@ -57,15 +57,17 @@ async def handle_create_topics(services: ControllerServices, call: Call[requests
 
 
 def _weight(topic: NewTopic) -> int:
+    """Estimate the controller's cost of creating a topic, from its partitions and the length of its settings."""
     return _partitions(topic) * PARTITION_WEIGHT + text_weight(*(entry.value for entry in topic.configs))
 
 
 def _partitions(topic: NewTopic) -> int:
+    """Return the number of partitions that the request specifies for a topic, or 1 if it specifies none."""
     return max(1, topic.num_partitions, len(topic.assignments or ()))
 
 
 def _admits(services: ControllerServices, call: Call[requests.CreateTopics], counted: Counter[str], topic: NewTopic) -> bool:
-    """Whether the client's quota permits so many new partitions."""
+    """Charge a new topic's partitions to the client's quota, note them in `counted`, and return whether they are allowed."""
     if call.message.validate_only:
         return True
     is_default = topic.num_partitions < 0 and not topic.assignments
@@ -78,6 +80,7 @@ def _admits(services: ControllerServices, call: Call[requests.CreateTopics], cou
 def _answers(
     services: ControllerServices, call: Call[requests.CreateTopics], topics: tuple[NewTopic, ...], reply: Reply | ClusterError
 ) -> list[responses.CreateTopicsTopic]:
+    """Convert the controller's reply or error for some new topics to their response entries."""
     if isinstance(reply, ClusterError):
         refused: responses.CreateTopicsTopic = {"error_code": reply.code, "error_message": reply.message, "configs": []}
         return [refused | {"name": topic.name} for topic in topics]
@@ -87,6 +90,7 @@ def _answers(
 
 
 def _new_topic(topic: requests.CreateTopicsTopic, ignored: tuple[str, ...]) -> NewTopic:
+    """Convert a topic of the request to the controller's form, without the settings named in `ignored`."""
     assignments = tuple(PartitionAssignment(one.partition_index, tuple(one.broker_ids)) for one in topic.assignments)
     return NewTopic(
         name=topic.name,
@@ -100,7 +104,7 @@ def _new_topic(topic: requests.CreateTopicsTopic, ignored: tuple[str, ...]) -> N
 def _described(
     services: ControllerServices, call: Call[requests.CreateTopics], topic: CreatedTopic, configs: dict[str, str]
 ) -> responses.CreateTopicsTopic:
-    """The topic with its settings, if the client may know them. This also applies to one that was only validated."""
+    """Return the response entry for a created or validated topic, with its settings if the client may describe them."""
     answer: responses.CreateTopicsTopic = {
         "name": topic.name,
         "topic_id": topic.topic_id,
@@ -136,9 +140,8 @@ API = Api(
     handle=handle_create_topics,
     permissions=(
         Permission(CREATE, TOPIC, "topics.name", or_for_cluster=CREATE),
-        Permission(
-            DESCRIBE_CONFIGS, TOPIC, "topics.name", versions=versions_from(5), by_handler=True
-        ),  # for the settings in the response
+        # Needed only for the settings in the response.
+        Permission(DESCRIBE_CONFIGS, TOPIC, "topics.name", versions=versions_from(5), by_handler=True),
     ),
     audited=True,
 )

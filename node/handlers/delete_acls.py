@@ -50,10 +50,12 @@ def _refused(error: ClusterError) -> responses.DeleteAclsFilterResult:
 
 
 def _deleted(found: DeletedAcls) -> responses.DeleteAclsFilterResult:
+    """Return the response entry that lists the ACLs which one filter has deleted."""
     return {"error_code": ErrorCode.none, "error_message": None, "matching_acls": list(map(_matching, found.acls))}
 
 
 def _matching(acl: Acl) -> responses.DeleteAclsFilterResultMatchingAcl:
+    """Convert a deleted ACL to its fields in the response."""
     return {
         "resource_type": acl.resource_type,
         "resource_name": acl.resource_name,

@@ -4,9 +4,9 @@
 
 The response waits until the whole ISR has the new start on its disks, up to the client's timeout. Then the deleted
 records do not return, whichever node leads next or loses power. After REQUEST_TIMED_OUT the deletion may still take effect, and
-the client may repeat it. Delayed records that wait are moved to the end of the log first.
+the client may repeat it. Delayed records that are not due yet are moved to the end of the log first.
 
-Of a tiered topic, the controller first records the new start. The objects are deleted later, so this needs no object store,
+For a tiered topic, the controller first records the new start. The objects are deleted later, so this needs no object store,
 unless delayed records must be moved.
 """
 
@@ -35,17 +35,17 @@ NO_OFFSET = -1
 
 
 class Deletion:
-    """The deletion of one partition's records before an offset, from the leader's log start to the response."""
+    """The progress and the result of deleting one partition's records before an offset."""
 
     def __init__(self, tp: TopicPartition, wanted_offset: int) -> None:
         self.tp = tp
         self._offset = wanted_offset
-        self._partition: Partition | None = None
+        self._partition: Partition | None = None  # set only while the deletion waits for the ISR
         self._low_watermark = NO_OFFSET
-        self._error_code = ErrorCode.request_timed_out  # unless something else is found in time
+        self._error_code = ErrorCode.request_timed_out  # stays if the deletion has no other result before the deadline
 
     async def begin(self, services: RecordServices, deadline: float) -> None:
-        """Delete the records here, and let the followers delete them."""
+        """Advance the log start offset on this leader, and notify the followers. An error is kept for the response."""
         try:
             if is_internal(self.tp.topic):
                 raise ClusterError(ErrorCode.invalid_topic_exception, f"{self.tp.topic} is its coordinators' alone")
@@ -64,6 +64,7 @@ class Deletion:
         services.replicas.effects.perform(partition)
 
     async def _release_delayed(self, services: RecordServices, partition: Partition, deadline: float) -> None:
+        """Move the waiting delayed records out of the range to delete, to the end of the log. Gives up at the deadline."""
         high_watermark = partition.high_watermark
         offset = high_watermark if self._offset == HIGH_WATERMARK else self._offset
         if partition.kept_from < offset <= high_watermark:
@@ -73,7 +74,10 @@ class Deletion:
                     await services.delays.release(partition, offset)
 
     def is_over(self) -> bool:
-        """Whether the deletion has a result: the records are gone from the whole ISR, or another node leads."""
+        """Update the result, and return whether it is final: the whole ISR has deleted the records, or the deletion has failed.
+
+        It also fails if this node no longer leads the partition.
+        """
         if self._partition is None:
             return True
         if self._partition.role is not Role.LEADER:
@@ -87,6 +91,7 @@ class Deletion:
         return True
 
     def answer(self) -> responses.DeleteRecordsTopicPartition:
+        """Return the partition's entry in the response: its low watermark and error code."""
         return {"partition_index": self.tp.partition, "low_watermark": self._low_watermark, "error_code": self._error_code}
 
 
@@ -104,7 +109,7 @@ async def handle_delete_records(services: RecordServices, call: Call[requests.De
 
 
 async def _trim_remote(services: RecordServices, partition: Partition, offset: int, deadline: float) -> int:
-    """Returns the offset before which the records are deleted. Raises ClusterError."""
+    """Record a tiered partition's new start offset with the controller, and return that offset. Raises ClusterError."""
     offset = partition.high_watermark if offset == HIGH_WATERMARK else offset
     if not 0 <= offset <= partition.high_watermark:
         raise ClusterError(ErrorCode.offset_out_of_range, f"{partition.tp}: the high watermark is {partition.high_watermark}")
@@ -119,7 +124,7 @@ async def _trim_remote(services: RecordServices, partition: Partition, offset: i
 
 
 async def _all_over(services: RecordServices, pending: list[Deletion], deadline: float) -> None:
-    """Return when each deletion has a result, or at the timeout."""
+    """Wait until each deletion has a result, or until the deadline."""
     if not pending:
         return
     left = dict.fromkeys(pending)
@@ -139,14 +144,14 @@ async def _all_over(services: RecordServices, pending: list[Deletion], deadline:
         async with asyncio.timeout_at(deadline):
             await done.wait()
     except TimeoutError:
-        pass  # the answer says of which
+        pass  # the unfinished deletions report REQUEST_TIMED_OUT
     finally:
         for tp, callback in checks:
             waits.remove([tp], callback)
 
 
 def _check_policy(services: RecordServices, tp: TopicPartition) -> None:
-    """As in Kafka: a topic that is only compacted keeps the last record of each key, so its start cannot be moved."""
+    """Raise POLICY_VIOLATION if the topic is only compacted, as Kafka does: it must keep the last record of each key."""
     if topic_value(TOPIC_SETTINGS[CLEANUP_POLICY], services.image, tp.topic, services.config.broker_defaults) == "compact":
         raise ClusterError(ErrorCode.policy_violation, f"{tp}: {CLEANUP_POLICY} is compact, without delete")
 

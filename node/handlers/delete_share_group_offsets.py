@@ -1,5 +1,5 @@
 # DeleteShareGroupOffsets, v0
-"""Deletes the positions of a share group without members in some topics."""
+"""Deletes a share group's positions in the requested topics. The group must have no members."""
 
 from collections.abc import Awaitable
 

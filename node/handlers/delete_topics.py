@@ -19,7 +19,7 @@ from ..kafka.services import ControllerServices
 from .shared.decisions import PARTITION_WEIGHT, decided
 from .shared.timeouts import request_timeout_s
 
-STRICT_FROM = 5  # KIP-599
+STRICT_FROM = 5  # the first version that is refused, not only throttled, if it exceeds the quota (KIP-599)
 
 
 async def handle_delete_topics(services: ControllerServices, call: Call[requests.DeleteTopics]) -> responses.DeleteTopics:
@@ -43,6 +43,7 @@ async def handle_delete_topics(services: ControllerServices, call: Call[requests
 async def _delete(
     services: ControllerServices, call: Call[requests.DeleteTopics], wanted: tuple[TopicReference, ...]
 ) -> list[responses.DeleteTopicsResponse]:
+    """Send the deletions of topics to the controller, and return each topic's result."""
     results = []
     async for topics, reply in decided(
         services,
@@ -62,7 +63,7 @@ async def _delete(
 
 
 def _admits(services: ControllerServices, call: Call[requests.DeleteTopics], topic: TopicReference) -> bool:
-    """Whether the client's quota permits the deletion of so many partitions."""
+    """Charge a topic's partitions to the client's quota, and return whether the quota allows their deletion."""
     name = topic.name if topic.name is not None else services.image.topic_names.get(topic.topic_id or NO_TOPIC_ID, "")
     present = services.image.topics.get(name)
     count = 0 if present is None else len(present.partitions)
@@ -70,17 +71,19 @@ def _admits(services: ControllerServices, call: Call[requests.DeleteTopics], top
 
 
 def _named(call: Call[requests.DeleteTopics]) -> list[tuple[str | None, UUID]]:
+    """Return the (name, topic id) pair of each topic in the request, whatever its version."""
     if call.version < 6:
         return [(name, NO_TOPIC_ID) for name in call.message.topic_names]
     return [(topic.name, topic.topic_id) for topic in call.message.topics]
 
 
 def _meant(services: ControllerServices, call: Call[requests.DeleteTopics], name: str | None, topic_id: UUID) -> str | UUID:
-    """The name of the topic with this id, if the client may know it."""
+    """Return one key for a topic that is given by name or by id, to detect repeats: its name, or its id if no name is visible."""
     return name if name is not None else _visible_name(services, call, topic_id) or topic_id
 
 
 def _visible_name(services: ControllerServices, call: Call[requests.DeleteTopics], topic_id: UUID) -> str | None:
+    """Return the name of the topic with this id, or None if it does not exist or the client may not see it."""
     name, allows = services.image.topic_names.get(topic_id), services.authorizer.allows
     if name is None or allows(call.client, Operation.DESCRIBE, ResourceType.TOPIC, name):
         return name
@@ -88,7 +91,10 @@ def _visible_name(services: ControllerServices, call: Call[requests.DeleteTopics
 
 
 def _check_permission(services: ControllerServices, call: Call[requests.DeleteTopics], topic_id: UUID) -> None:
-    """Raises the same error for an id that does not exist and for one that the client may not describe."""
+    """Raise ClusterError unless the client may delete the topic with this id.
+
+    A topic that the client may not describe gets the same error as one that does not exist.
+    """
     authorizer = services.authorizer
     if not authorizer.is_enforced:
         return
@@ -102,7 +108,7 @@ def _check_permission(services: ControllerServices, call: Call[requests.DeleteTo
 
 
 def _check(name: str | None, topic_id: UUID, times_named: int, ways_named: int) -> None:
-    """Refuse a request that may be a mistake, as Kafka does. Raises INVALID_REQUEST."""
+    """Raise INVALID_REQUEST if a topic has both a name and an id, has neither, or is requested twice, as Kafka does."""
     if name is None and topic_id == NO_TOPIC_ID:
         raise ClusterError(ErrorCode.invalid_request, "a topic with neither name nor id")
     if name is not None and topic_id != NO_TOPIC_ID:

@@ -29,6 +29,7 @@ async def handle_describe_acls(services: Basics, call: Call[requests.DescribeAcl
 
 
 async def _by_resource(services: Basics, wanted: AclFilter) -> dict[Any, list[Acl]]:
+    """Return the ACLs that match a filter, sorted and grouped by (resource type, pattern type, resource name)."""
     found: dict[Any, list[Acl]] = {}
     async for acl in services.large_requests.turns(services.image.access.acls):
         if is_selected(acl, wanted):
@@ -39,7 +40,7 @@ async def _by_resource(services: Basics, wanted: AclFilter) -> dict[Any, list[Ac
 
 
 def _rule_fields(acl: Acl) -> responses.DescribeAclsResourceAcl:
-    """What a rule says, without its resource."""
+    """Return the response fields of an ACL without its resource: principal, host, operation and permission."""
     return {"principal": acl.principal, "host": acl.host, "operation": acl.operation, "permission_type": acl.permission}
 
 

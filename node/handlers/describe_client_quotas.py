@@ -2,8 +2,8 @@
 # v1: flexible
 """Returns the quotas of the entities that a filter selects (KIP-546).
 
-Each component of the filter is about one type: it wants a certain name, the quota for "each", or any. An entity must match all
-components. With `strict` it may have no other types.
+Each component of the filter applies to one entity type. It matches an exact name, the default entity, or any name. An entity must
+match all components. With `strict` it must have no other types.
 """
 
 from collections.abc import Mapping, Sequence
@@ -40,6 +40,7 @@ def _values(limits: Mapping[str, float]) -> list[responses.DescribeClientQuotasE
 
 
 def _is_selected(entity: QuotaEntity, wanted: Wanted, *, is_strict: bool) -> bool:
+    """Return whether a quota entity matches a filter. With `is_strict` it must have no types beyond the filter's."""
     held = {field: name for field in FIELDS.values() if (name := getattr(entity, field)) is not None}
     if is_strict and held.keys() != wanted.keys():
         return False
@@ -47,7 +48,10 @@ def _is_selected(entity: QuotaEntity, wanted: Wanted, *, is_strict: bool) -> boo
 
 
 def _wanted(components: Sequence[requests.DescribeClientQuotasComponent]) -> Wanted:
-    """Raises INVALID_REQUEST, or UNSUPPORTED_VERSION for a type that has no quotas."""
+    """Convert the components of a quota filter to the required name for each entity field.
+
+    Raises INVALID_REQUEST, or UNSUPPORTED_VERSION for a type that has no quotas.
+    """
     wanted: Wanted = {}
     for one in components:
         kind, field = one.entity_type, FIELDS.get(one.entity_type)
@@ -64,6 +68,7 @@ def _wanted(components: Sequence[requests.DescribeClientQuotasComponent]) -> Wan
 
 
 def _wanted_name(kind: str, match_type: int, match: str | None) -> str | None:
+    """Return the entity name that a filter component requires, or None if any name matches. Raises INVALID_REQUEST."""
     if match_type not in (EXACT, DEFAULT, ANY):
         raise ClusterError(ErrorCode.invalid_request, f"match type {match_type} for {kind}; allowed are {EXACT} to {ANY}")
     if (match is None) == (match_type == EXACT):

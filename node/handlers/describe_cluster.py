@@ -1,6 +1,6 @@
 # DescribeCluster, v0 to v2
 # v1: endpoint type    v2: fenced brokers
-"""Returns the brokers to an admin client."""
+"""Returns the cluster's id, its controller and its brokers to an admin client."""
 
 from quorumlog.wire import requests, responses
 from quorumlog.wire.codes import ApiKey

@@ -2,7 +2,7 @@
 # v1: sources and synonyms    v3: types and documentation    v4: flexible
 """Returns the settings of topics, brokers and groups: their values, where each value comes from, and what it means.
 
-It also returns the reports of the node that are requested by name (`wire/reports.py`).
+A client can also request the node's reports by name, as if they were settings (`wire/reports.py`).
 """
 
 from quorumlog.metadata.configs.broker import describe_broker_config
@@ -28,7 +28,7 @@ from .shared.tenants import tenant_entries
 
 
 async def handle_describe_configs(services: Services, call: Call[requests.DescribeConfigs]) -> responses.DescribeConfigs:
-    # Each once: a response is a hundred times larger than its request, so repeats could fill the memory.
+    # Deduplicate the resources: a response is a hundred times larger than its request, so repeats could fill the memory.
     named = {(resource.resource_type, resource.resource_name): resource for resource in reversed(call.message.resources)}
     return {
         "results": [
@@ -40,6 +40,7 @@ async def handle_describe_configs(services: Services, call: Call[requests.Descri
 async def _answer(
     services: Services, call: Call[requests.DescribeConfigs], resource: requests.DescribeConfigsResource
 ) -> responses.DescribeConfigsResult:
+    """Return the response entry for one resource: its settings and the requested reports, or an error."""
     answer: responses.DescribeConfigsResult = {"resource_type": resource.resource_type, "resource_name": resource.resource_name}
     question = Question(call.client, services.authorizer, resource.resource_name)
     try:
@@ -51,6 +52,7 @@ async def _answer(
 
 
 def _describe(services: Services, client: Client, resource: requests.DescribeConfigsResource) -> list[ConfigDescription]:
+    """Return the requested settings of one resource, according to its type. Raises ClusterError."""
     image, defaults, name = services.image, services.config.broker_defaults, resource.resource_name
     names = resource.configuration_keys or None  # Kafka takes an empty list like null: all
     if resource.resource_type == TOPIC:
@@ -81,6 +83,7 @@ def _describe(services: Services, client: Client, resource: requests.DescribeCon
 
 
 def _entry(call: Call[requests.DescribeConfigs], entry: ConfigDescription) -> responses.DescribeConfigsResultConfig:
+    """Convert one setting to its response fields, with synonyms and documentation if they were requested."""
     synonyms = entry.synonyms if call.message.include_synonyms else ()
     return {
         "name": entry.name,

@@ -48,6 +48,7 @@ def _may_see(services: ControllerServices, client: Client, token_id: str, token:
 
 
 def _described(token_id: str, token: DelegationToken, code: bytes) -> responses.DescribeDelegationTokenToken:
+    """Return the response entry for a delegation token, with the given HMAC."""
     owner, requester = type_and_name(token.owner), type_and_name(token.requester)
     return {
         "principal_type": owner[0],

@@ -32,6 +32,7 @@ def _describe(group_id: str, shard: GroupShard, waiter: Waiter) -> Result:
 
 
 def _not_found(group: responses.DescribeGroupsGroup) -> responses.DescribeGroupsGroup:
+    """Return a copy of a group's description with the error GROUP_ID_NOT_FOUND."""
     return {**group, "error_code": ErrorCode.group_id_not_found, "error_message": f"Group {group['group_id']} not found."}
 
 

@@ -27,7 +27,7 @@ def handle_describe_log_dirs(services: RecordServices, call: Call[requests.Descr
 
 
 def _wanted(services: RecordServices, topics: Iterable[requests.DescribeLogDirsTopic] | None) -> list[Partition]:
-    """All replicas on this node, or the requested ones, in order."""
+    """Return the requested partitions that have a replica on this node, sorted. If `topics` is None, return all of them."""
     here = sorted(services.replicas.partitions.items())
     if topics is None:
         return [partition for _, partition in here]
@@ -36,6 +36,7 @@ def _wanted(services: RecordServices, topics: Iterable[requests.DescribeLogDirsT
 
 
 def _topics(partitions: Iterable[Partition]) -> list[responses.DescribeLogDirsResultTopic]:
+    """Return the size and the offset lag of each replica, grouped by topic."""
     by_topic: dict[str, list[responses.DescribeLogDirsResultTopicPartition]] = {}
     for partition in partitions:
         by_topic.setdefault(partition.tp.topic, []).append(

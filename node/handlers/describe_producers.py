@@ -18,7 +18,7 @@ UNKNOWN = -1
 
 
 def handle_describe_producers(services: RecordServices, call: Call[requests.DescribeProducers]) -> responses.DescribeProducers:
-    # Each once: a response may be far larger than its request.
+    # Deduplicate the partitions: a response may be far larger than its request.
     named = {topic.name: dict.fromkeys(topic.partition_indexes) for topic in call.message.topics}
     return {
         "topics": [
@@ -29,6 +29,7 @@ def handle_describe_producers(services: RecordServices, call: Call[requests.Desc
 
 
 def _answer(services: RecordServices, tp: TopicPartition) -> responses.DescribeProducersTopicPartition:
+    """Return the response entry for one partition: its known producers, or an error."""
     try:
         check_name(tp.topic)
         partition = services.replicas.get(tp, services.image)

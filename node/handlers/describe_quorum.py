@@ -1,8 +1,8 @@
 # DescribeQuorum, v0 to v2
 # v1: when a voter last responded, and had caught up    v2: error messages, the nodes' addresses
-"""Describes the metadata quorum according to its leader, in the form of Kafka's: one partition of one topic.
+"""Describes the metadata quorum as its leader sees it. As in Kafka, it appears as one partition of one topic.
 
-Observers are the brokers that are no voters, and a voter with a replaced disk until the other voters have admitted it.
+Observers are the brokers that are not voters, and a voter with a replaced disk until the other voters have admitted it.
 """
 
 from quorumlog.metadata.image import Broker
@@ -36,6 +36,7 @@ async def handle_describe_quorum(services: ControllerServices, call: Call[reques
 
 
 def _unknown(topic: requests.DescribeQuorumTopic) -> responses.DescribeQuorumTopic:
+    """Return a response entry that refuses each requested partition of a topic with UNKNOWN_TOPIC_OR_PARTITION."""
     message = f"the quorum is described as partition {PARTITION} of {TOPIC}"
     refused: responses.DescribeQuorumTopicPartition = {
         "error_code": ErrorCode.unknown_topic_or_partition,
@@ -48,6 +49,7 @@ def _unknown(topic: requests.DescribeQuorumTopic) -> responses.DescribeQuorumTop
 
 
 def _describe(services: ControllerServices, state: QuorumState) -> responses.DescribeQuorumTopicPartition:
+    """Describe the quorum as a Kafka partition, with its leader, high watermark, voters and observers."""
     end = max(voter.last_index for voter in state.voters)
     voters = [voter for voter in state.voters if voter.counts]
     known = {voter.node_id for voter in state.voters}
@@ -66,7 +68,10 @@ def _describe(services: ControllerServices, state: QuorumState) -> responses.Des
 
 
 def _replica(replica: VoterState, broker: Broker | None, end: int, now_ms: int) -> responses.DescribeQuorumTopicPartitionObserver:
-    """The log end offset is the one after the last entry. It is not known of an observer that does not keep the log."""
+    """Return the response entry for one voter or observer, with its progress in the metadata log.
+
+    The log end offset is the index after its last entry. It is unknown for an observer that does not keep the log.
+    """
     registered = NO_TOPIC_ID if broker is None else broker.storage_id
     return {
         "replica_id": replica.node_id,
@@ -78,7 +83,7 @@ def _replica(replica: VoterState, broker: Broker | None, end: int, now_ms: int) 
 
 
 def _nodes(services: ControllerServices, state: QuorumState) -> list[responses.DescribeQuorumNode]:
-    """The voters whose address this node knows."""
+    """Return the id and the address of each voter whose address this node knows."""
     voters = [voter.node_id for voter in state.voters if voter.is_voter]
     known = [(node, address) for node in voters if (address := services.quorum.addresses.of(node)) is not None]
     return [

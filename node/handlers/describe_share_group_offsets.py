@@ -29,6 +29,7 @@ async def handle_describe_share_group_offsets(services: ShareServices, call: Req
 async def _group(
     services: ShareServices, call: Requested, group: requests.DescribeShareGroupOffsetsGroup
 ) -> responses.DescribeShareGroupOffsetsGroup:
+    """Return the start offsets and the lag of one share group: for the requested topics, or else for all visible ones."""
     try:
         check_group_id(group.group_id)
         found = await services.shares.inspections.inspect(group.group_id)
@@ -48,6 +49,7 @@ async def _group(
 def _topic(
     services: ShareServices, call: Requested, name: str, indexes: list[int], found: dict[TopicPartition, Inspected]
 ) -> responses.DescribeShareGroupOffsetsGroupTopic:
+    """Return a share group's start offsets and lag in the given partitions of a topic, or an authorization error for each."""
     if services.authorizer.refuses(call.client, Operation.DESCRIBE, ResourceType.TOPIC, name):
         error = not_permitted(call.client, Operation.DESCRIBE, ResourceType.TOPIC)
         refusal: responses.DescribeShareGroupOffsetsGroupTopicPartition = {

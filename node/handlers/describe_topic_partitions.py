@@ -1,6 +1,7 @@
 # DescribeTopicPartitions, v0
-"""Describes topics and their partitions in pages: the request says where to begin, the response where the next page begins
-(KIP-966).
+"""Describes topics and their partitions in pages (KIP-966).
+
+The request's cursor says where to begin, and the response's cursor where the next page begins.
 """
 
 from quorumlog.metadata.image import Image, PartitionState, Topic
@@ -29,7 +30,7 @@ async def handle_describe_topic_partitions(
     first_topic, first_partition = ("", 0) if cursor is None else (cursor.topic_name, cursor.partition_index)
     named = {topic.name for topic in message.topics}
     if first_partition < 0 or (named and cursor is not None and first_topic not in named):
-        # The schema has no place for an error of the whole request, so each topic has it.
+        # The schema has no field for an error of the whole request, so each topic has it.
         return {"topics": [_refused(name, ErrorCode.invalid_request) for name in sorted(named)]}
     names = sorted(name for name in (named or image.topics) if name >= first_topic)
     visible: dict[str, bool] = {}
@@ -52,6 +53,11 @@ async def handle_describe_topic_partitions(
 
 
 def _page(image: Image, names: list[str], first_partition: int, room: int) -> responses.DescribeTopicPartitions:
+    """Describe at most `room` partitions of the named topics, and return them with the cursor of the next page.
+
+    `first_partition` applies only to the first topic. For example, if topics a and b have three partitions each,
+    `first_partition` is 1 and `room` is 4, the page has a-1, a-2, b-0 and b-1, and the cursor is b-2.
+    """
     topics: list[responses.DescribeTopicPartitionsTopic] = []
     for name in names:
         if room == 0:

@@ -20,13 +20,14 @@ from .shared.transactions import check_transactional_id
 async def handle_describe_transactions(
     services: CoordinatorServices, call: Call[requests.DescribeTransactions]
 ) -> responses.DescribeTransactions:
-    wanted = dict.fromkeys(call.message.transactional_ids)  # each once: an answer may be far longer than the question
+    wanted = dict.fromkeys(call.message.transactional_ids)  # deduplicated: a response may be far larger than its request
     return {"transaction_states": [await _describe(services, call, transactional_id) for transactional_id in wanted]}
 
 
 async def _describe(
     services: CoordinatorServices, call: Call[requests.DescribeTransactions], transactional_id: str
 ) -> responses.DescribeTransactionsTransactionState:
+    """Return the state of one transaction, without the topics that the client may not describe, or an error entry."""
     try:
         check_transactional_id(transactional_id)
         led = services.transactions.led_by_us(transactional_id)

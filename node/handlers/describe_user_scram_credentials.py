@@ -17,7 +17,7 @@ from ..kafka.services import Basics
 def handle_describe_user_scram_credentials(
     services: Basics, call: Call[requests.DescribeUserScramCredentials]
 ) -> responses.DescribeUserScramCredentials:
-    """Null and an empty array stand for all users."""
+    """Return the SCRAM mechanisms and iteration counts of the requested users, or of all users if the request names none."""
     credentials = services.image.access.credentials
     times_named = Counter(user.name for user in call.message.users or ())
     results = []

@@ -52,7 +52,10 @@ def _by_topic(partitions: Iterable[tuple[str, int]]) -> tuple[TopicPartitions, .
 
 
 def _refused(partitions: Iterable[tuple[str, int]], error: ClusterError) -> list[ElectionResult]:
-    """Each partition has the code, too, as in Kafka: v0 has no code for the whole response."""
+    """Return an election result with the same error for each partition.
+
+    Kafka repeats the error like this, because v0 has no error code for the whole response.
+    """
     return [ElectionResult(topic, partition, error.code, error.message) for topic, partition in partitions]
 
 

@@ -1,6 +1,6 @@
 # ExpireDelegationToken, v1 and v2
 # v2: flexible
-"""Ends a delegation token, at once or after a time (KIP-48)."""
+"""Expires a delegation token, at once or after a given period (KIP-48)."""
 
 from quorumlog.metadata.access.requests import DeleteTokens, PutToken
 from quorumlog.security.tokens import expiring, find

@@ -1,12 +1,20 @@
 # Fetch, v4 to v18
 # v4: isolation level    v5: log start offset    v7: sessions    v9: leader epoch of the client    v11: rack
 # v12: flexible, truncation detection (KIP-595)    v13: topic ids    v15: replica state as a tag    v16: leader hints (KIP-951)
-"""Returns stored batches, unchanged. If there is not enough data, waits for more, up to the client's timeout. Records that are
-not in memory are prefetched by another thread, and read afterwards. Records from the object store are awaited like new
-ones, so that they do not delay the other partitions of the request.
+"""Returns stored batches, unchanged. If there is not enough data, waits for more, up to the client's timeout.
 
-If the batches of a partition have no record for a consumer, it gets a placeholder instead (`wire/records/placeholders.py`).
-With `read_committed`, it gets a filler for each emptied marker (`wire/records/emptied_markers.py`).
+A fetch is a series of *attempts*. Each reads the partitions anew, and only the last becomes the response. For example, with
+`min_bytes` 1 and a consumer at the end of the log:
+
+    attempt 1    0 bytes: not enough, so subscribe to the partitions
+    attempt 2    still 0 bytes: wait until the high watermark rises, or until `max_wait_ms` has passed
+    attempt 3    one batch: respond
+
+Records that are not in memory are prefetched by another thread, and read in the next attempt. Records from the object store are
+awaited like new ones, so that they do not delay the other partitions of the request.
+
+If the batches of a partition have no record for a consumer, it gets a placeholder instead (`wire/records/placeholders.py`). With
+`read_committed`, it gets a filler for each emptied marker (`wire/records/emptied_markers.py`).
 
 A request with a session (KIP-227) reads only those of its partitions that may have changed, and returns only changes. A request
 without one also reads only those, and repeats the last answers for the others (`node/kafka/last_fetches.py`).
@@ -61,26 +69,26 @@ from .shared.leader_hints import endpoints_of, leader_hint
 
 WAIT_MAX_S = 300.0
 PAUSE_MIN_S, PAUSE_MAX_S = 0.005, 0.1  # until the next read, if the client wants more than one byte
-REMOTE_WAIT_S = 0.5  # an empty response waits at least so long for the object store, as in Kafka
-COLD_ROUNDS = 4  # for which a response that has enough waits: aborts, index, segment, the rest of a large batch
+REMOTE_WAIT_S = 0.5  # an empty response waits at least this long for the object store, as in Kafka
+COLD_ROUNDS = 4  # most prefetches if there is already enough data: aborted transactions, index, segment, rest of a large batch
 READ_COMMITTED = 1
 FOLLOWERS_FROM = 11  # an older client would not know why a follower is behind
 SKIPS_CONTROL_FROM = 11  # kafka-go and kafka-python 2.0 use older versions, and would give a control record to the application
 NO_REPLICA = -1
 
-Places = dict[TopicPartition, CacheMiss]
+Places = dict[TopicPartition, CacheMiss]  # what must be prefetched from disk before each partition can be read
 
 
 @dataclass(slots=True)
 class Read:
-    """The result of one partition."""
+    """The result of reading one partition for a Fetch request: records, an error, or a redirection to another replica."""
 
     item: WantedPartition
     tp: TopicPartition
     result: ReadResult | None = None
     error: ClusterError | None = None
-    summary: ReadSummary | None = None  # in a session
-    replica: int | None = None  # from which the client should read instead of the leader
+    summary: ReadSummary | None = None  # set only in a fetch session
+    replica: int | None = None  # the follower from which the client should read instead of this leader
 
     @property
     def size(self) -> int:
@@ -100,23 +108,24 @@ class Attempt:
 
     room: int  # the bytes of records that the response may still get
     reads: list[Read] = field(default_factory=list)
-    size: int = 0
-    is_urgent: bool = False
-    miss: Places = field(default_factory=dict)
+    size: int = 0  # the bytes of records in `reads`
+    is_urgent: bool = False  # a partition has an error, a redirection or a diverging epoch
+    miss: Places = field(default_factory=dict)  # the cache misses to prefetch before the next attempt
     has_unread: bool = False  # a partition has a cache miss, and no records in this attempt
     is_arriving: bool = False  # a partition waits for the object store
     has_backlog: bool = False  # a partition has more records than this response can carry
 
     def is_ready(self, min_bytes: int) -> bool:
-        """Whether to respond now, instead of waiting for `min_bytes`.
+        """Return whether to respond now: there are `min_bytes` of records, an urgent result, or a backlog.
 
-        Waiting adds nothing to a partition with a backlog. Whole batches rarely fill a limit exactly, so such a response can stay
-        below `min_bytes` for ever, and the consumer would get one response for each `max_wait_ms`.
+        Waiting adds nothing to a partition with a backlog. Whole batches rarely fill a limit exactly, so such a response could
+        stay below `min_bytes` forever, and the consumer would get one response for each `max_wait_ms`.
         """
         return self.is_urgent or self.has_backlog or self.size >= min_bytes
 
 
 def handle_fetch(services: RecordServices, call: Call[FetchRequest]) -> FetchResponse | Awaitable[FetchResponse]:
+    """Read the requested partitions, and return the response at once, or an awaitable of it if the request must wait."""
     request = call.message
     if request.replica_id >= 0:  # followers here do not use Kafka's protocol
         return _refused(request, ErrorCode.invalid_request)
@@ -133,7 +142,10 @@ def handle_fetch(services: RecordServices, call: Call[FetchRequest]) -> FetchRes
 
 
 def _refused(request: FetchRequest, code: ErrorCode) -> FetchResponse:
-    """Each partition has the code, too: the oldest versions have no code for the whole response."""
+    """Return a Fetch response with the same error code for the whole request and for each partition.
+
+    The oldest versions have no code for the whole response.
+    """
     topics = tuple(
         FetchedTopic(
             topic.name, topic.topic_id, tuple(FetchedPartition(one.partition, error_code=code) for one in topic.partitions)
@@ -144,7 +156,10 @@ def _refused(request: FetchRequest, code: ErrorCode) -> FetchResponse:
 
 
 def _begin(services: RecordServices, call: Call[FetchRequest]) -> "Fetch":
-    """Raises ClusterError if the session of the request does not exist, or its epoch is wrong."""
+    """Create the right kind of `Fetch` for a request: in a session, repeating the connection's last request, or plain.
+
+    Raises ClusterError if the session of the request does not exist, or its epoch is wrong.
+    """
     request = call.message
     sessions = services.fetch_sessions
     if request.session_epoch in (INITIAL_EPOCH, FINAL_EPOCH):
@@ -156,6 +171,7 @@ def _begin(services: RecordServices, call: Call[FetchRequest]) -> "Fetch":
 
 
 def _last_fetch(services: RecordServices, call: Call[FetchRequest]) -> LastFetch | None:
+    """Update the remembered last fetch of the connection with this request, and return it, or None if it cannot be used."""
     request = call.message
     if not isinstance(request.topics, PackedTopics) or not request.topics.runs:
         return None
@@ -165,7 +181,11 @@ def _last_fetch(services: RecordServices, call: Call[FetchRequest]) -> LastFetch
 
 
 def _gets_placeholders(call: Call[FetchRequest]) -> bool:
-    """Mirrors copy batches, and `admin/mirrors/comparing.py` compares them. The latter wants no bytes, and does not wait."""
+    """Return whether the client gets placeholders instead of batches without records.
+
+    Mirrors copy the stored batches, and `admin/mirrors/comparing.py` compares them, so neither gets placeholders. The latter is
+    recognized by `min_bytes` and `max_wait_ms` of 0.
+    """
     request = call.message
     return (request.min_bytes > 0 or request.max_wait_ms > 0) and not _is_of_mirror(call)
 
@@ -175,7 +195,7 @@ def _is_of_mirror(call: Call[FetchRequest]) -> bool:
 
 
 class Fetch:
-    """Lives while one request is handled, and reads all of its partitions."""
+    """One Fetch request in progress: it reads all requested partitions, waits for enough data, and builds the response."""
 
     def __init__(self, services: RecordServices, call: Call[FetchRequest]) -> None:
         self._services = services
@@ -185,7 +205,7 @@ class Fetch:
         self._rack = ClosestReplica.of(services, self._request.rack_id, call.client.listener)
         bytes_max = min(self._request.max_bytes, services.config.fetch_bytes_max)
         self._bytes_max = services.throttling.fetch_bytes_max(call, bytes_max)
-        # The response is sent when it has this many bytes. This must not exceed its limit.
+        # The response is sent when it has this many bytes, so the number must not exceed the response's limit.
         self._enough = min(self._request.min_bytes, self._bytes_max)
         self._prefetched = Prefetched()
         self._placeholders = Placeholders(for_old_client=call.version < SKIPS_CONTROL_FROM) if _gets_placeholders(call) else None
@@ -193,24 +213,28 @@ class Fetch:
         self.is_large, self._items = self._begin()
 
     def _begin(self) -> tuple[bool, Sequence[WantedPartition]]:
-        """Whether the request has too many partitions to be handled at once; if not, its partitions."""
+        """Return whether the request has too many partitions to handle at once, and its partitions if it does not."""
         topics = tuple(self._request.topics)  # packed ones are decoded with each iteration
         is_large = sum([len(topic.partitions) for topic in topics]) > STRUCTS_AT_ONCE_MAX
         return is_large, () if is_large else wanted_in(topics)
 
     def is_enough(self, attempt: Attempt) -> bool:
+        """Return whether an attempt can be sent as the response without waiting for more records."""
         return attempt.is_ready(self._enough) or not self._items
 
     def attempt(self) -> Attempt:
+        """Read each requested partition once, without waiting."""
         attempt = Attempt(self._room())
         for item in self._items:
             self._read(attempt, item)
         return attempt
 
     def answer(self, attempt: Attempt) -> FetchResponse:
+        """Build the response from the final attempt, count its bytes, and open a fetch session if the client requests one."""
         return self._response(attempt.reads, self._conclude(attempt))
 
     async def wait_and_answer(self, places: Places) -> FetchResponse:
+        """Prefetch the cache misses in `places`, wait for enough records or until `max_wait_ms`, and return the response."""
         large = self._services.large_requests
         deadline = asyncio.get_running_loop().time() + min(WAIT_MAX_S, self._request.max_wait_ms / 1000)
         if not self.is_large:
@@ -220,10 +244,11 @@ class Fetch:
         return await large.run(partial(self._response, attempt.reads, self._conclude(attempt)))
 
     async def _attempt_until(self, deadline: float, places: Places) -> Attempt:
-        """Read again when more can be read, until there is enough data or the deadline is reached.
+        """Read the partitions again after each change, until there is enough data or the deadline has passed. Return the last
+        attempt.
 
-        The more data the client wants, the longer are the pauses: each attempt reads everything, and may find that it is still
-        not enough.
+        If the client wants more than one byte, the pauses between attempts double up to PAUSE_MAX_S, because each attempt reads
+        everything again and may still find too little.
         """
         progress, now = asyncio.Event(), asyncio.get_running_loop().time
         pause_s, is_last = PAUSE_MAX_S if self.is_large else PAUSE_MIN_S, False
@@ -254,6 +279,7 @@ class Fetch:
             self._unsubscribe(progress)
 
     async def _attempt_in_turns(self) -> Attempt:
+        """Read each requested partition once, with pauses for other clients if the request is large."""
         if not self.is_large:
             return self.attempt()
         attempt = Attempt(self._room())
@@ -262,11 +288,12 @@ class Fetch:
         return attempt
 
     def _conclude(self, attempt: Attempt) -> int:
-        """This attempt will be the response. Returns the id of the session that it begins."""
+        """Count the bytes of the final attempt, and open a fetch session if one is requested. Return its id, or NO_SESSION."""
         self._count_bytes(attempt.reads)
         return self._open_session(attempt.reads)
 
     def _open_session(self, reads: list[Read]) -> int:
+        """Open a fetch session from these reads, and return its id. Return NO_SESSION if none is requested or available."""
         request = self._request
         if request.session_epoch != INITIAL_EPOCH or not self._items:
             return NO_SESSION
@@ -286,6 +313,7 @@ class Fetch:
         return session.id
 
     def _subscribe(self, progress: asyncio.Event) -> None:
+        """Arrange for `progress` to be set whenever one of the requested partitions changes."""
         self._services.replicas.reads.add(self._tps(), progress.set)
 
     def _unsubscribe(self, progress: asyncio.Event) -> None:
@@ -297,10 +325,11 @@ class Fetch:
     # --- reading
 
     def _room(self) -> int:
-        """The bytes of records that the response may have."""
+        """Return how many bytes of records the response may have, given the request's limit and the node's free memory."""
         return min(self._bytes_max, self._services.answer_room())
 
     def _read(self, attempt: Attempt, item: WantedPartition) -> Read:
+        """Read one partition within the remaining byte limit, add the result or the error to the attempt, and return it."""
         # The first batch is returned whole even if it exceeds the limits. Otherwise the reader could not continue (KIP-74).
         limit = min(item.wanted.partition_max_bytes, attempt.room)
         read = Read(item, self._tp(item))
@@ -324,6 +353,10 @@ class Fetch:
         return read
 
     def _read_partition(self, read: Read, limit: int) -> ReadResult:
+        """Authorize the client, and read at most about `limit` bytes from one partition. Raises ClusterError.
+
+        If the client should use a closer replica, this sets `read.replica` and returns only the watermarks.
+        """
         services, item = self._services, read.item
         if not read.tp.topic and item.topic is None:
             raise ClusterError(ErrorCode.unknown_topic_id, f"there is no topic with id {item.topic_id}")
@@ -354,17 +387,19 @@ class Fetch:
             raise
 
     def _closer_than(self, partition: Partition, item: WantedPartition) -> int | None:
-        """The replica from which the client should read instead of the leader."""
+        """Return the follower in the client's rack from which it should read instead of this leader, or None."""
         if self._rack is None or partition.role is not Role.LEADER:
             return None
         partition.status.check_leads(item.wanted.current_leader_epoch)
         return self._rack.replica_for(partition, item.wanted)
 
     def _tp(self, item: WantedPartition) -> TopicPartition:
+        """Return the topic name and index of a requested partition. The name is empty if the topic id is unknown."""
         topic = item.topic if item.topic is not None else self._services.image.topic_names.get(item.topic_id, "")
         return TopicPartition(topic, item.wanted.partition)
 
     def _summary_of(self, read: Read) -> ReadSummary:
+        """Summarize a read for the fetch session, which uses that to decide whether the partition has changed."""
         result = read.result
         if result is None:
             return ReadSummary((-1, -1, -1), is_urgent=True)
@@ -376,11 +411,15 @@ class Fetch:
         )
 
     def _end_of(self, result: ReadResult) -> int:
+        """Return the offset below which the client may read: the last stable offset with `read_committed`, else the high
+        watermark.
+        """
         return result.last_stable_offset if self._request.isolation_level == READ_COMMITTED else result.high_watermark
 
     # --- answering
 
     def _count_bytes(self, reads: list[Read]) -> None:
+        """Add the bytes of the reads to each topic's metric of outgoing traffic."""
         bytes_out = self._services.writes.traffic.bytes_out
         for read in reads:
             if read.result is not None and read.result.size:
@@ -403,6 +442,7 @@ class Fetch:
         )
 
     def _fetched(self, read: Read) -> FetchedPartition:
+        """Convert the result of reading one partition to its entry in the response."""
         index, result = read.item.wanted.partition, read.result
         if read.error is not None:
             code = read.error.code
@@ -422,6 +462,7 @@ class Fetch:
         )
 
     def _records(self, result: ReadResult, offset: int) -> Sequence[Buffer]:
+        """Return the batches to send: the stored ones, with fillers and a placeholder where the client needs them."""
         is_committed = self._request.isolation_level == READ_COMMITTED
         buffers = without_emptied_markers(result.buffers) if is_committed else result.buffers
         if self._placeholders is None:
@@ -429,6 +470,7 @@ class Fetch:
         return self._placeholders.or_batches(buffers, offset, is_at_end=result.next_offset >= self._end_of(result))
 
     def _aborted(self, result: ReadResult) -> tuple[AbortedTransaction, ...] | None:
+        """Return the aborted transactions in the order of their records, or None unless the client uses `read_committed`."""
         if self._request.isolation_level != READ_COMMITTED:
             return None
         aborted = in_order_of_records(result.aborted, result.buffers)
@@ -436,7 +478,7 @@ class Fetch:
 
 
 class WatchingFetch(Fetch):
-    """A request whose partitions are known from earlier ones, and report their changes."""
+    """The base class for fetches whose partitions are known from earlier requests, so that only changed ones are read."""
 
     def __init__(self, services: RecordServices, call: Call[FetchRequest], watched: WatchedPartitions) -> None:
         super().__init__(services, call)
@@ -446,6 +488,7 @@ class WatchingFetch(Fetch):
         return False, ()
 
     def _new_attempt(self) -> Attempt:
+        """Return an empty attempt. If the ACLs have changed, first arrange for all partitions to be read again."""
         if (authorizer := self._services.authorizer).is_enforced:
             self._watched.on_acls(authorizer.image().access)
         return Attempt(self._room())
@@ -458,7 +501,7 @@ class WatchingFetch(Fetch):
 
 
 class RepeatedFetch(WatchingFetch):
-    """Lives while one request without a session is handled that its connection remembers."""
+    """A Fetch request without a session that reuses the connection's previous answers for idle partitions."""
 
     def __init__(self, services: RecordServices, call: Call[FetchRequest], last: LastFetch) -> None:
         super().__init__(services, call, last)
@@ -468,7 +511,7 @@ class RepeatedFetch(WatchingFetch):
         return attempt.is_ready(self._enough)
 
     def attempt(self) -> Attempt:
-        """Read the partitions that may have changed, and keep the answers of those that are idle."""
+        """Read the partitions that may have changed, and cache the answers of those that are idle."""
         attempt, last = self._new_attempt(), self._last
         for item in last.changed:
             read = self._read(attempt, item)
@@ -485,7 +528,7 @@ class RepeatedFetch(WatchingFetch):
 
 
 class SessionFetch(WatchingFetch):
-    """Lives while one request of a session is handled."""
+    """An incremental Fetch request in a fetch session (KIP-227), whose response has only the partitions that changed."""
 
     def __init__(self, services: RecordServices, call: Call[FetchRequest], session: FetchSession) -> None:
         super().__init__(services, call, session)
@@ -496,12 +539,12 @@ class SessionFetch(WatchingFetch):
         return attempt.is_ready(self._enough) or self._session.refusal(self._epoch) is not None
 
     def attempt(self) -> Attempt:
-        """Read the partitions that may have changed, and keep the results that did."""
+        """Read the partitions that may have changed, and keep only the results that must be sent to the client."""
         attempt = self._new_attempt()
         for item in self._session.changed:
             if attempt.size and attempt.room <= 0:
                 attempt.has_backlog = True
-                break  # the others come first the next time
+                break  # the remaining partitions are read first in the next request
             read = self._read(attempt, item)
             self._session.watch(item, read.tp)
             read.summary = summary = self._summary_of(read)

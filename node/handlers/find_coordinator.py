@@ -2,8 +2,8 @@
 # v1: key type, error messages    v3: flexible    v4: many keys    v6: Kafka's share coordinator, which only its brokers use
 """Returns the broker that coordinates a group or a transactional id. Creates the coordinators' topics when needed.
 
-Our own key type REGISTRY returns this node with its HTTP port, so that any user can find the schema registry without a guess.
-Our key type USER returns the client's user name as `host`: only the nodes know which claim of a token has it.
+quorumlog adds two key types. REGISTRY returns this node with its HTTP port, so that any user can find the schema registry. USER
+returns the client's user name as `host`, because only the nodes know which claim of a token contains it.
 """
 
 from quorumlog.metadata.image import Broker, Endpoint
@@ -27,11 +27,11 @@ MANY_KEYS_VERSION = 4
 async def handle_find_coordinator(
     services: CoordinatorServices, call: Call[requests.FindCoordinator]
 ) -> responses.FindCoordinator | responses.FindCoordinatorCoordinator:
-    """Older versions have the fields of one coordinator in the response itself."""
+    """Return the coordinator of each requested key. Before version 4 there is one key, and its fields are the whole response."""
     message = call.message
     await services.failure_detector.settled()  # otherwise a client whose coordinator has just died would be sent to it again
     if call.version < MANY_KEYS_VERSION:
-        return await _find(services, call, message.key, all_is_well="NONE")  # as Kafka says it
+        return await _find(services, call, message.key, all_is_well="NONE")  # Kafka's message for success
     found = {key: await _find(services, call, key, all_is_well="") for key in message.coordinator_keys}
     return {"coordinators": [{"key": key, **body} for key, body in found.items()]}
 
@@ -39,6 +39,7 @@ async def handle_find_coordinator(
 async def _find(
     services: CoordinatorServices, call: Call[requests.FindCoordinator], key: str, *, all_is_well: str
 ) -> responses.FindCoordinatorCoordinator:
+    """Return the node id and the address of one key's coordinator, or an error. `all_is_well` is the message for success."""
     if call.message.key_type == REGISTRY:
         http = parse_address("http_listen", services.config.http_listen)
         return {"error_message": all_is_well, "node_id": services.config.node_id, "port": http.port}

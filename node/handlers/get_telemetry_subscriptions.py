@@ -1,5 +1,5 @@
 # GetTelemetrySubscriptions, v0
-"""Returns which client metrics are wanted, and how often (KIP-714)."""
+"""Returns which metrics a client should push, and how often (KIP-714)."""
 
 from quorumlog.wire import requests, responses
 from quorumlog.wire.codes import ApiKey

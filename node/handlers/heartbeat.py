@@ -1,6 +1,6 @@
 # Heartbeat, v0 to v4
 # v3: static members    v4: flexible
-"""The heartbeat of a member of a classic group. The response says whether the group rebalances."""
+"""Handles the heartbeat of a member of a classic group. The response says whether the group is rebalancing."""
 
 from collections.abc import Awaitable
 

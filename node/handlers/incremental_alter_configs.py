@@ -1,6 +1,6 @@
 # IncrementalAlterConfigs, v0 to v1
 # v1: flexible
-"""Changes single settings of topics, brokers and groups, through the controller (KIP-339)."""
+"""Changes individual settings of topics, brokers and groups, through the controller (KIP-339)."""
 
 from quorumlog.metadata.records import ResourceKind
 from quorumlog.metadata.requests import ConfigChange, ConfigOperation, ResourceChanges

@@ -1,7 +1,7 @@
 # InitProducerId, v0 to v5
 # v2: flexible    v3: may name the id and epoch it had    v4: PRODUCER_FENCED    v5: TRANSACTION_ABORTABLE
 # (v6, for two-phase commit and the keeping of prepared transactions, KIP-939, is not offered)
-"""Assigns a producer id (KIP-98). With a transactional id also an epoch, which fences the previous producer with that id."""
+"""Assigns a producer id (KIP-98). A transactional producer also gets a new epoch, which fences its previous instance."""
 
 from typing import cast
 
@@ -37,7 +37,7 @@ async def handle_init_producer_id(services: CoordinatorServices, call: Call[requ
 
 
 def _may_write(services: CoordinatorServices, call: Call[requests.InitProducerId]) -> bool:
-    """A producer that may write to any topic needs no other permission (KIP-679)."""
+    """Return whether the client may be an idempotent producer: it needs WRITE on some topic (KIP-679), or IDEMPOTENT_WRITE."""
     allowed = services.authorizer
     return allowed.allows_any(call.client, Operation.WRITE, ResourceType.TOPIC) or not allowed.refuses(
         call.client, Operation.IDEMPOTENT_WRITE, ResourceType.CLUSTER
@@ -45,6 +45,7 @@ def _may_write(services: CoordinatorServices, call: Call[requests.InitProducerId
 
 
 async def _begin(services: CoordinatorServices, call: Call[requests.InitProducerId], name: str) -> responses.InitProducerId:
+    """Get the producer id and the next epoch of a transactional id from its coordinator, and return them as the response."""
     message = call.message
     expected = Producer(message.producer_id, message.producer_epoch) if message.producer_id >= 0 else None
     outcome = await services.transactions.init_producer(name, message.transaction_timeout_ms, expected)

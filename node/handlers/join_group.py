@@ -35,7 +35,10 @@ def handle_join_group(
 
 
 def _names_foreign_topic(authorizer: Authorizer, call: Call[requests.JoinGroup]) -> bool:
-    """An assignment would show a tenant the topics of others. For other users, Kafka does not check subscriptions."""
+    """Return whether a tenant's consumer subscribes to a topic that it may not describe.
+
+    Its assignment would reveal the topics of other tenants. As in Kafka, the subscriptions of other users are not checked.
+    """
     if call.message.protocol_type != PROTOCOL_TYPE or authorizer.tenant_of(call.client) is None:
         return False
     names = {name for protocol in call.message.protocols for name in subscribed_topics(bytes(protocol.metadata)) or ()}

@@ -25,7 +25,11 @@ def handle_leave_group(
 
 
 def _removes_others(leave: requests.LeaveGroup) -> bool:
-    """A member that leaves names its own id. Kafka's admin client names instance ids, or gives this reason."""
+    """Return whether the request comes from an operator who removes members, so that it must be audited.
+
+    A member that leaves names its own member id. Kafka's admin client names instance ids, or gives "removed by an admin" as the
+    reason.
+    """
     return any(not one.member_id or "removed by an admin" in (one.reason or "") for one in leave.members)
 
 

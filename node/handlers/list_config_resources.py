@@ -15,7 +15,7 @@ from ..kafka.services import ControllerServices
 from .shared.config_resources import BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP, MIRROR, SUBSCRIPTION, TENANT, TOPIC
 
 ALL = (TOPIC, BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP)
-KNOWN = (*ALL, MIRROR, SUBSCRIPTION, TENANT)  # Kafka's clients do not know ours, and get none unless they request them
+KNOWN = (*ALL, MIRROR, SUBSCRIPTION, TENANT)  # Kafka's clients do not know the last three, so they are listed only on request
 
 
 def handle_list_config_resources(
@@ -35,7 +35,10 @@ def handle_list_config_resources(
 
 
 def _names(image: Image, kind: int) -> Iterable[str]:
-    """Only groups with settings of their own. There are no loggers here."""
+    """Return the sorted names of the configurable resources of one type.
+
+    Groups are listed only if they have settings of their own. There are no broker loggers.
+    """
     if kind == TOPIC:
         return sorted(image.topics)
     if kind == BROKER:

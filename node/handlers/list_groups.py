@@ -25,7 +25,7 @@ async def handle_list_groups(services: CoordinatorServices, call: Call[requests.
     for outcome in outcomes:
         if not isinstance(outcome, ClusterError):
             groups += outcome["groups"]
-        elif outcome.code is not ErrorCode.not_coordinator:  # it has moved: the other broker lists it
+        elif outcome.code is not ErrorCode.not_coordinator:  # a shard that has moved is listed by its new coordinator
             return {"error_code": outcome.code}
     return {
         "error_code": ErrorCode.none,
@@ -36,13 +36,14 @@ async def handle_list_groups(services: CoordinatorServices, call: Call[requests.
 def _visible(
     services: CoordinatorServices, call: Call[requests.ListGroups], groups: list[responses.ListGroupsGroup]
 ) -> list[responses.ListGroupsGroup]:
-    """The groups that the client may describe: all, if it may describe the cluster."""
+    """Return the groups that the client may describe: all of them, if it may describe the cluster."""
     if may_describe(services, call, ResourceType.CLUSTER, CLUSTER_NAME):
         return groups
     return [group for group in groups if may_describe(services, call, ResourceType.GROUP, group["group_id"])]
 
 
 def _is_wanted(group: responses.ListGroupsGroup, states: set[str], types: set[str]) -> bool:
+    """Return whether a group matches the filters for states and types. An empty filter matches every group."""
     return (not states or group["group_state"].lower() in states) and (not types or group["group_type"].lower() in types)
 
 

@@ -1,9 +1,11 @@
 # ListOffsets, v1 to v11
 # v2: isolation level    v4: leader epochs    v6: flexible    v7: max timestamp (-3)    v8: earliest local (-4)
 # v9: latest tiered (-5)    v10: timeout    v11: earliest pending upload (-6)
-"""Finds offsets by time: the earliest, the latest, that of a timestamp, that of the greatest timestamp.
+"""Finds offsets of partitions: the earliest, the latest, the first at or after a timestamp, or that of the greatest timestamp.
 
-The last two read batches, which another thread does, step by step.
+The last two searches read batches, which must not block the event loop. The response is therefore built by a generator (`Steps`)
+that yields each piece of blocking work. A thread does the work, and its result is sent back into the generator. If the generator
+yields nothing, the handler responds at once.
 """
 
 import asyncio
@@ -27,9 +29,10 @@ from ..kafka.request_parts import parts
 from ..kafka.services import RecordServices
 
 LATEST, EARLIEST, MAX_TIMESTAMP, EARLIEST_LOCAL, LATEST_TIERED, EARLIEST_PENDING = -1, -2, -3, -4, -5, -6
+# The first version of the request in which each special timestamp is valid.
 MEANT_FROM = {LATEST: 1, EARLIEST: 1, MAX_TIMESTAMP: 7, EARLIEST_LOCAL: 8, LATEST_TIERED: 9, EARLIEST_PENDING: 11}
-NO_VERSION = 1 << 15
-NEEDING_THE_END = (LATEST, MAX_TIMESTAMP)
+NO_VERSION = 1 << 15  # above every version
+NEEDING_THE_END = (LATEST, MAX_TIMESTAMP)  # their results depend on the high watermark
 UNKNOWN = -1
 READ_COMMITTED = 1
 SEARCH_MAX_S = 30.0  # for all partitions of a request
@@ -49,6 +52,10 @@ def handle_list_offsets(
 async def _run_steps(
     services: RecordServices, steps: Steps[responses.ListOffsets], step: Callable[[], object] | CacheMiss
 ) -> responses.ListOffsets:
+    """Run the blocking steps of a ListOffsets search in a thread, beginning with `step`, and return the response.
+
+    After SEARCH_MAX_S, each partition that still needs a step gets REQUEST_TIMED_OUT.
+    """
     now, cold_reads = asyncio.get_running_loop().time, services.cold_reads
     deadline, is_admitted = now() + SEARCH_MAX_S, False
     async with AsyncExitStack() as stack:
@@ -73,6 +80,7 @@ async def _run_steps(
 
 
 def _response(services: RecordServices, call: Call[requests.ListOffsets]) -> Steps[responses.ListOffsets]:
+    """Look up the offset of each requested partition and return the response, yielding any blocking work to the caller."""
     named = Counter((topic.name, wanted.partition_index) for topic in call.message.topics for wanted in topic.partitions)
     topics: list[responses.ListOffsetsTopic] = []
     for topic in call.message.topics:
@@ -91,6 +99,7 @@ def _answer(
     wanted: requests.ListOffsetsTopicPartition,
     times_named: int,
 ) -> Steps[responses.ListOffsetsTopicPartition]:
+    """Look up the requested offset of one partition and return its response entry, yielding any blocking work to the caller."""
     tp = TopicPartition(topic, wanted.partition_index)
     answer: responses.ListOffsetsTopicPartition = {
         "partition_index": tp.partition,
@@ -125,6 +134,7 @@ def _answer(
 
 
 def _find(partition: Partition, timestamp: int, committed_only: bool) -> Steps[responses.ListOffsetsTopicPartition]:
+    """Return the response fields for the offset that a timestamp or a special value such as LATEST selects, if there is one."""
     assert partition.role is Role.LEADER, partition.role
     if timestamp == LATEST:
         offset = partition.last_stable_offset if committed_only else partition.high_watermark
@@ -145,6 +155,7 @@ def _find(partition: Partition, timestamp: int, committed_only: bool) -> Steps[r
 
 
 def _answered(partition: Partition, found: TimedOffset) -> responses.ListOffsetsTopicPartition:
+    """Return the response fields for the result of a search by time: timestamp, offset and leader epoch."""
     leader_epoch = partition.reader.epoch_at(found.offset) if found.offset >= 0 else UNKNOWN
     return {"timestamp": found.timestamp, "offset": found.offset, "leader_epoch": leader_epoch}
 

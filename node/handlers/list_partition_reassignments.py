@@ -29,7 +29,7 @@ def handle_list_partition_reassignments(
 
 
 def _moving(topics: Iterable[tuple[str, list[PartitionState]]]) -> list[responses.ListPartitionReassignmentsTopic]:
-    """Topics without a moving partition are left out, as in Kafka."""
+    """Return the partitions that are being reassigned, by topic. As in Kafka, topics without any are left out."""
     moving = ((name, [_describe(one) for one in states if one.is_moving]) for name, states in topics)
     return [{"name": name, "partitions": partitions} for name, partitions in moving if partitions]
 

@@ -33,7 +33,7 @@ async def handle_list_transactions(
     for outcome in outcomes:
         if not isinstance(outcome, ClusterError):
             found += outcome["known"]
-        elif outcome.code is not ErrorCode.not_coordinator:  # it has moved: the other broker lists it
+        elif outcome.code is not ErrorCode.not_coordinator:  # a shard that has moved is listed by its new coordinator
             return {"error_code": outcome.code}
     wall_ms = services.clock.wall_ms()
     return {
@@ -49,6 +49,7 @@ async def handle_list_transactions(
 
 
 def _is_wanted(message: requests.ListTransactions, transaction: Transaction, wall_ms: int) -> bool:
+    """Return whether a transaction matches the request's filters for state, producer id and duration."""
     states, producer_ids, longer_ms = message.state_filters, message.producer_id_filters, message.duration_filter
     if states and transaction.state.title not in states:
         return False

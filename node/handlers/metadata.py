@@ -48,7 +48,7 @@ def handle_metadata(
 
 
 async def _answer_of_all(services: ControllerServices, call: Call[requests.Metadata]) -> responses.Metadata:
-    """All topics, from one image."""
+    """Return a Metadata response with every topic that the client may describe. All topics come from the same image."""
     image, topics = services.image, []
     async for _, topic in services.large_requests.turns(sorted(image.topics.items())):
         if may_describe(services, call, ResourceType.TOPIC, topic.name):
@@ -57,8 +57,9 @@ async def _answer_of_all(services: ControllerServices, call: Call[requests.Metad
 
 
 async def _answer_when_settled(services: ControllerServices, call: Call[requests.Metadata]) -> responses.Metadata:
-    """Wait a little, so that the response has the new leaders if a node has just failed. If it named the failed leader again, the
-    client would request again only after its backoff, which grows to a second.
+    """Wait briefly for the failover of a node that has just failed, and then return the Metadata response.
+
+    If the response named the failed leader again, the client would retry only after its backoff, which grows to a second.
     """
     await sleep(NOTICE_S)
     await services.failure_detector.settled()
@@ -66,11 +67,13 @@ async def _answer_when_settled(services: ControllerServices, call: Call[requests
 
 
 def _wants_all(call: Call[requests.Metadata]) -> bool:
+    """Return whether the request is for all topics."""
     return call.message.topics is None or (call.version == 0 and not call.message.topics)
 
 
 def _answer(services: ControllerServices, call: Call[requests.Metadata]) -> responses.Metadata:
-    # Each once, as in Kafka: a response may be a thousand times larger than its request.
+    """Return the Metadata response for the named topics, and start to create the missing ones if that is allowed."""
+    # Deduplicate the topics, as Kafka does: a response may be a thousand times larger than its request.
     wanted = list({(topic.name, topic.topic_id): topic for topic in call.message.topics or ()}.values())
     if call.version in WITHOUT_IDS and any(topic.name is None or topic.topic_id != NO_TOPIC_ID for topic in wanted):
         return _response(services, call, [_refused(topic) for topic in wanted])
@@ -79,8 +82,8 @@ def _answer(services: ControllerServices, call: Call[requests.Metadata]) -> resp
     forbidden: set[str] = set()
     if missing and _may_create(services, call):
         forbidden = {name for name in missing if not _is_permitted(services, call, name)}
-        # They are unknown in this answer, as in Kafka's: a client that checks for a deleted topic learns this at once,
-        # though the request creates it.
+        # As in Kafka, this response still reports the topics as unknown. A client that checks whether a topic was deleted
+        # therefore sees that it was, although its request creates the topic again.
         created = [name for name in missing if name not in forbidden and _is_within_quota(services, call, name)]
         services.first_uses.create(_new_topic(services, name) for name in created)
         for name in created:
@@ -90,18 +93,22 @@ def _answer(services: ControllerServices, call: Call[requests.Metadata]) -> resp
 
 
 def _refused(wanted: requests.MetadataTopic) -> responses.MetadataTopic:
-    """Kafka's response to each topic of a request that uses ids before they are allowed. A name must not be null in it."""
+    """Return the INVALID_REQUEST entry for a topic of a request that uses topic ids before version 12.
+
+    As in Kafka, its name must not be null.
+    """
     return {"error_code": ErrorCode.invalid_request, "name": wanted.name or "", "topic_id": wanted.topic_id, "partitions": []}
 
 
 def _may_create(services: ControllerServices, call: Call[requests.Metadata]) -> bool:
+    """Return whether both the request and the broker's settings allow the automatic creation of topics."""
     allowed = call.version < 4 or call.message.allow_auto_topic_creation
     config = services.config
     return allowed and broker_value(services.image, "auto.create.topics.enable", config.broker_defaults, config.node_id) == "true"
 
 
 def _is_permitted(services: ControllerServices, call: Call[requests.Metadata], name: str) -> bool:
-    """Whether the client may create this topic."""
+    """Return whether the client is authorized to create this topic."""
     authorizer = services.authorizer
     return authorizer.allows(call.client, Operation.CREATE, ResourceType.CLUSTER) or not authorizer.refuses(
         call.client, Operation.CREATE, ResourceType.TOPIC, name
@@ -109,12 +116,15 @@ def _is_permitted(services: ControllerServices, call: Call[requests.Metadata], n
 
 
 def _is_within_quota(services: ControllerServices, call: Call[requests.Metadata], name: str) -> bool:
-    """Otherwise the client, which has to request again anyway, creates the topic later."""
+    """Charge an automatically created topic to the client's partition quota, and return whether the quota allows it.
+
+    If not, a later request creates the topic: the client has to retry anyway.
+    """
     return services.throttling.may_change_partitions(call, default_partitions(services, name), is_strict=True)
 
 
 def _new_topic(services: ControllerServices, name: str) -> NewTopic:
-    """Topics of coordinators are created with the settings that these need, whichever request comes first."""
+    """Return the specification of a topic to create automatically. The coordinators' topics get the settings that they need."""
     if name == TRANSACTIONS_TOPIC:
         return new_transactions_topic(services.config)
     return new_offsets_topic(services.config) if name == OFFSETS_TOPIC else NewTopic(name)
@@ -123,7 +133,10 @@ def _new_topic(services: ControllerServices, name: str) -> NewTopic:
 def _find(
     services: ControllerServices, call: Call[requests.Metadata], wanted: requests.MetadataTopic, forbidden: set[str]
 ) -> responses.MetadataTopic:
-    """A topic that the client may not describe has the same response whether it exists or not."""
+    """Look up one requested topic by name or id, and return its description or an error entry.
+
+    A topic that the client may not describe gets the same entry whether it exists or not.
+    """
     image, name = services.image, wanted.name
     if name is None or (not name and wanted.topic_id != NO_TOPIC_ID):  # Java's clients send an empty name with an id
         name = image.topic_names.get(wanted.topic_id)
@@ -139,13 +152,14 @@ def _find(
 
 
 def _is_missing(services: ControllerServices, call: Call[requests.Metadata], name: str) -> bool:
-    """Whether there is no such topic, the client may know that, and the name is valid."""
+    """Return whether a topic does not exist, its name is valid, and the client may describe it."""
     return (
         name not in services.image.topics and may_describe(services, call, ResourceType.TOPIC, name) and name_error(name) is None
     )
 
 
 def name_error(name: str) -> ErrorCode | None:
+    """Return the error code for an invalid topic name, or None if the name is valid."""
     try:
         check_name(name)
     except ClusterError as error:
@@ -165,6 +179,7 @@ def _describe(image: Image, topic: Topic) -> responses.MetadataTopic:
 
 
 def describe_partition(image: Image, state: PartitionState) -> responses.MetadataTopicPartition:
+    """Return a partition's leader, replicas and ISR as response fields. A leader that is not live is reported as none."""
     leader = state.leader if image.is_live(state.leader) else NO_LEADER  # a large failover may not have replaced it yet
     return {
         "error_code": ErrorCode.leader_not_available if leader == NO_LEADER else ErrorCode.none,
@@ -180,7 +195,7 @@ def describe_partition(image: Image, state: PartitionState) -> responses.Metadat
 def _with_operations(
     services: ControllerServices, call: Call[requests.Metadata], topic: responses.MetadataTopic
 ) -> responses.MetadataTopic:
-    """With what the client may do with the topic, if it has requested that."""
+    """Return a topic's description with the client's authorized operations added, if the request asks for them."""
     if topic["error_code"] or call.version < OPERATIONS_FROM or not call.message.include_topic_authorized_operations:
         return topic
     return topic | {"topic_authorized_operations": authorized_operations(services, call, ResourceType.TOPIC, topic["name"] or "")}
@@ -189,6 +204,7 @@ def _with_operations(
 def _response(
     services: ControllerServices, call: Call[requests.Metadata], topics: list[responses.MetadataTopic]
 ) -> responses.Metadata:
+    """Return the Metadata response for the described topics, with the live brokers and the controller's id."""
     image = services.image
     # From version 11 on, only DescribeCluster has this field.
     of_cluster = call.version in range(OPERATIONS_FROM, 11) and call.message.include_cluster_authorized_operations

@@ -41,7 +41,10 @@ def handle_offset_commit(
 
 
 def _is_outside_group(commit: requests.OffsetCommit) -> bool:
-    """A reset of offsets. A consumer that assigns partitions to itself sends the same request."""
+    """Return whether a commit comes from outside the group's membership, as an operator's reset of offsets does.
+
+    Such commits are audited. A consumer that assigns partitions to itself sends the same request.
+    """
     return commit.generation_id_or_member_epoch < 0 and not commit.member_id
 
 

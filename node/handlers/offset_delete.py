@@ -1,5 +1,5 @@
 # OffsetDelete, v0
-"""Deletes offsets of a group, of topics that none of its members reads."""
+"""Deletes a group's committed offsets in topics that none of its members reads."""
 
 from collections.abc import Awaitable
 

@@ -1,7 +1,7 @@
 # OffsetFetch, v1 to v10
 # v2: all topics, an error of its own    v5: leader epochs    v6: flexible    v7: require stable    v8: many groups
 # v9: members of KIP-848    v10: topic ids
-"""Returns committed offsets of groups. If the client requires stable offsets, without those that a transaction may change."""
+"""Returns the committed offsets of groups. With `require_stable`, offsets that an open transaction may change are withheld."""
 
 from collections.abc import Awaitable
 from dataclasses import replace
@@ -50,6 +50,7 @@ def handle_offset_fetch(
 
 
 async def _answer_one(answer: Answer, group: "_Permitted", call: Call[requests.OffsetFetch]) -> responses.OffsetFetch:
+    """Wait for the coordinator's reply, and return the response in the single-group format of versions below 8."""
     outcome = await answer
     if isinstance(outcome, ClusterError):
         return _refused(call, outcome)
@@ -57,25 +58,30 @@ async def _answer_one(answer: Answer, group: "_Permitted", call: Call[requests.O
 
 
 async def _answer_many(answers: list[Answer], groups: "list[_Permitted]") -> responses.OffsetFetch:
+    """Wait for the coordinator's replies, and return the response in the multi-group format of version 8 and later."""
     bodies = await all_answered(answers, [partial(_refused_group, group.requested.group_id) for group in groups])
     return {"groups": [group.whole(body) for group, body in zip(groups, bodies, strict=True)]}
 
 
 class _Permitted:
-    """The request for one group without the topics that the client may not describe, until the response has all of them again."""
+    """The authorization filter for one group of an OffsetFetch request.
+
+    `requested` is the request without the topics that the client may not describe. `whole` adds those topics to the response,
+    with an error.
+    """
 
     def __init__(self, services: CoordinatorServices, call: Call[requests.OffsetFetch], group: WantedGroup) -> None:
         self._services, self._call = services, call
         self._topics = group.topics
         self.requested = group
-        self._refused: list[bool] = []
+        self._refused: list[bool] = []  # for each of `_topics`, whether it is denied; empty if nothing was checked
         if services.authorizer.is_enforced and group.topics is not None:
             self._refused = [self._refuses(topic) for topic in group.topics]
             kept = tuple(topic for topic, is_refused in zip(group.topics, self._refused, strict=True) if not is_refused)
             self.requested = replace(group, topics=kept)
 
     def _name(self, name: str | None, topic_id: UUID) -> str | None:
-        """None for an id that is not known, which has an error of its own."""
+        """Return the name of a topic that is given by name or by id. Return None for an unknown id, which has its own error."""
         return self._services.image.topic_names.get(topic_id) if topic_id != NO_TOPIC_ID else name
 
     def _refuses(self, topic: WantedTopic) -> bool:
@@ -87,6 +93,10 @@ class _Permitted:
         return name is None or may_describe(self._services, self._call, ResourceType.TOPIC, name)
 
     def whole(self, body: responses.OffsetFetchGroup) -> responses.OffsetFetchGroup:
+        """Return the coordinator's reply with an authorization error inserted for each denied topic of the request.
+
+        If the request is for all topics, those that the client may not describe are removed instead.
+        """
         if body.get("error_code") or not self._services.authorizer.is_enforced:
             return body
         if self._topics is None:  # all: those that the client may not describe are left out
@@ -98,6 +108,7 @@ class _Permitted:
 
 
 def _forbidden(topic: WantedTopic) -> responses.OffsetFetchGroupTopic:
+    """Return a topic's response entry with TOPIC_AUTHORIZATION_FAILED for each requested partition."""
     refused: responses.OffsetFetchGroupTopicPartition = {
         "committed_offset": -1,
         "metadata": "",
@@ -111,6 +122,8 @@ def _forbidden(topic: WantedTopic) -> responses.OffsetFetchGroupTopic:
 
 
 def _submit(services: CoordinatorServices, call: Call[requests.OffsetFetch], group: WantedGroup) -> Answer:
+    """Submit the read of a group's offsets to its shard, and return the future of the reply."""
+
     def fetch(shard: GroupShard, waiter: Waiter) -> Result:
         requires_stable = call.message.require_stable
         return shard.fetch_offsets(Request(waiter, call.version, group), services.clock.now(), requires_stable=requires_stable)
@@ -123,6 +136,7 @@ def _refused_group(group_id: str, error: ClusterError) -> responses.OffsetFetchG
 
 
 def _refused(call: Call[requests.OffsetFetch], error: ClusterError) -> responses.OffsetFetch:
+    """Return the error response for a single-group request, with the error code where the client's version expects it."""
     code = REMAPPED.get(error.code, error.code)
     if call.version >= ONLY_OWN_ERROR_VERSION:
         return {"error_code": code}

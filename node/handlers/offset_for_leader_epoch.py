@@ -29,6 +29,7 @@ def handle_offset_for_leader_epoch(
 def _answer(
     services: RecordServices, topic: str, wanted: requests.OffsetForLeaderEpochTopicPartition
 ) -> responses.OffsetForLeaderEpochTopicPartition:
+    """Return the response entry for one partition: the end offset of the requested leader epoch, or an error."""
     tp = TopicPartition(topic, wanted.partition)
     try:
         partition = services.replicas.get(tp, services.image)

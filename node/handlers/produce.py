@@ -1,11 +1,16 @@
 # Produce, v3 to v13
 # v3: record batches, transactions    v5: log start offset    v7: zstd    v8: record errors    v9: flexible
 # v10: leader hints (KIP-951)    v11: TRANSACTION_ABORTABLE    v12: joins transactions by itself (KIP-890)    v13: topic ids
-"""Appends record batches, each in two steps: inspect, then append. `shared/produce_answer.py` waits for the response.
+"""Appends record batches, each in two steps: inspect, then append. `shared/produce_answer.py` waits and builds the response.
 
-The appends happen before the handler returns, so their order is that of arrival. There are two exceptions. If the request is very
-large, or an inspection takes long, it is served alone, in turns with other clients. The first batch of a transaction on a
-partition is checked by the coordinator before, and later batches wait behind it.
+    handle_produce -> Appends.at_once -> Writes.inspect_at_once -> Writes.write    for each batch
+                   -> Answer.give                                                  once
+
+The appends happen before the handler returns, so batches are appended in the order of their arrival. There are two exceptions:
+
+- If the request is very large, or an inspection takes long, the handler pauses to let other clients run. The connection's next
+  request waits meanwhile (`Client.is_alone`).
+- The first batch of a transaction on a partition is first verified with the coordinator, and later batches wait behind it.
 """
 
 import asyncio
@@ -43,8 +48,9 @@ from ..kafka.services import RecordServices
 from .shared.freshness import check_fresh
 from .shared.produce_answer import ALL, LEADER, NONE, Answer, Outcome
 
+# The first versions that allow zstd, know TRANSACTION_ABORTABLE, and add the partition to the transaction implicitly.
 ZSTD_FROM, ABORTABLE_FROM, ADDING_FROM = 7, 11, 12
-MAGIC_AT, ATTRIBUTES_AT = 16, 22  # in a batch; of the attributes the lower byte
+MAGIC_AT, ATTRIBUTES_AT = 16, 22  # byte positions in a batch: the magic byte, and the low byte of the attributes
 
 Wanted = tuple[Outcome, Buffer | None]
 
@@ -52,6 +58,7 @@ Wanted = tuple[Outcome, Buffer | None]
 def handle_produce(
     services: RecordServices, call: Call[ProduceRequest]
 ) -> ProduceResponse | Awaitable[ProduceResponse | None] | None:
+    """Append the batches of a Produce request, and return the response, an awaitable of it, or None with acks=0."""
     appends = Appends(services, call)
     wanted = appends.wanted()
     if call.client.is_alone:  # the request is very large
@@ -65,6 +72,7 @@ def handle_produce(
 
 
 async def _in_turns(appends: "Appends", wanted: Iterable[Wanted]) -> ProduceResponse | None:
+    """Append the remaining batches of a request with pauses for other clients, and then wait for the response."""
     try:
         async for one in appends.services.large_requests.turns(wanted):
             if not appends.at_once(*one):
@@ -76,7 +84,7 @@ async def _in_turns(appends: "Appends", wanted: Iterable[Wanted]) -> ProduceResp
 
 
 class Appends:
-    """Lives while the batches of one request are appended. Each result goes into an outcome of the answer."""
+    """The validation and the appending of all batches of one Produce request. Each result goes into an outcome of `answer`."""
 
     __slots__ = ("_call", "_refusal", "_request", "answer", "services")
 
@@ -86,6 +94,7 @@ class Appends:
         self._refusal = self._refusal_of_transaction()
 
     def wanted(self) -> Iterator[Wanted]:
+        """Yield a new outcome and the records for each partition of the request. Each outcome is also added to the answer."""
         unacknowledged = self._call.client.unacknowledged
         for topic in self._request.topics:
             name = topic.name if topic.name is not None else self.services.image.topic_names.get(topic.topic_id, "")
@@ -96,7 +105,10 @@ class Appends:
                 yield outcome, one.records
 
     def at_once(self, outcome: Outcome, records: Buffer | None) -> bool:
-        """Inspect and append one batch. False, and nothing is done, if its inspection would block the event loop."""
+        """Inspect and append one batch without waiting. Return False, and append nothing, if that would block the event loop.
+
+        An error is stored in the outcome.
+        """
         try:
             partition, records = self._admitted(outcome, records)
             if (batch := self.services.writes.inspect_at_once(partition, records)) is None:
@@ -107,7 +119,11 @@ class Appends:
         return True
 
     async def slowly(self, outcome: Outcome, records: Buffer | None) -> None:
-        """As `at_once`, with the inspection in a thread. It may also wait for the schema registry, and for other clocks."""
+        """Inspect one batch in a thread, and then append it. An error is stored in the outcome.
+
+        The inspection may also wait for the schema registry, and for the clocks of other nodes. The admission is checked again
+        after it.
+        """
         services = self.services
         try:
             partition, records = self._admitted(outcome, records)
@@ -119,7 +135,10 @@ class Appends:
     # --- before the inspection
 
     def _refusal_of_transaction(self) -> ClusterError | None:
-        """A producer must name the transaction to which it writes, and may write to it. Checked for the whole, as in Kafka."""
+        """Return the error for a request with transactional batches whose transactional id is missing or denied, otherwise None.
+
+        As in Kafka, the error applies to the whole request.
+        """
         authorizer, client, name = self.services.authorizer, self._call.client, self._request.transactional_id
         if (name is not None and not authorizer.is_enforced) or not _is_transactional(self._request):
             return None
@@ -132,7 +151,10 @@ class Appends:
         return ClusterError(ErrorCode.transactional_id_authorization_failed, reason)
 
     def _admitted(self, outcome: Outcome, records: Buffer | None) -> tuple[Partition, Buffer]:
-        """The partition that takes these records. Raises ClusterError."""
+        """Check that the client may append these records and that this node leads, and return the partition and the records.
+
+        Raises ClusterError.
+        """
         services, client, acks, tp = self.services, self._call.client, self._request.acks, outcome.tp
         if self._refusal is not None:
             raise self._refusal
@@ -142,7 +164,7 @@ class Appends:
             raise not_permitted(client, Operation.WRITE, ResourceType.TOPIC)
         if acks not in (ALL, LEADER, NONE):
             raise ClusterError(ErrorCode.invalid_required_acks, f"acks is {acks}; allowed are -1 (all), 0 and 1")
-        if acks != ALL:  # nobody else would stop a deposed leader from saying yes
+        if acks != ALL:  # without the wait for followers, a deposed leader would acknowledge the batch
             check_fresh(services)
         if is_internal(tp.topic):
             raise ClusterError(
@@ -161,7 +183,7 @@ class Appends:
     # --- after the inspection
 
     def _append_or_verify(self, partition: Partition, outcome: Outcome, batch: Inspected) -> None:
-        """If the batch would begin a transaction here, check with its coordinator first."""
+        """Append a batch. If it would begin a transaction on the partition, first verify it with the coordinator (KIP-890)."""
         name, header = self._request.transactional_id, batch.header
         guard = partition.appender.transaction_to_verify(header) if name is not None and header.is_transactional else None
         if name is None or guard is None:
@@ -173,6 +195,7 @@ class Appends:
         self.answer.verdicts.append(verdict)
 
     def _on_verified(self, outcome: Outcome, batch: Inspected, guard: Guard, code: ErrorCode) -> None:
+        """Append a transactional batch after the coordinator has verified it, or store the error in its outcome."""
         services, version = self.services, self._call.version
         try:
             error = refusal(code, outcome.tp, knows_abortable=version >= ABORTABLE_FROM, knows_concurrent=version >= ADDING_FROM)
@@ -189,7 +212,10 @@ class Appends:
             services.verifier.tasks.on_fatal(failure)
 
     def _append(self, partition: Partition, outcome: Outcome, batch: Inspected, guard: Guard | None = None) -> None:
-        """Raises ClusterError."""
+        """Write a batch to the partition, and store its offsets and the wait for its durability in the outcome.
+
+        Raises ClusterError.
+        """
         writes, acks = self.services.writes, self._request.acks
         appended = writes.write(partition, batch, acks=acks, guard=guard, is_pipelined=outcome.is_pipelined)
         outcome.produced = ProducedPartition(
@@ -201,6 +227,9 @@ class Appends:
         outcome.stored = self._stored(partition, appended.last_offset + 1)
 
     def _stored(self, partition: Partition, end_offset: Offset) -> asyncio.Future[None] | None:
+        """Return a future that completes when the log is as durable up to `end_offset` as `acks` requires, or None if it is
+        already.
+        """
         acks, replicas = self._request.acks, self.services.replicas
         if acks == ALL and partition.high_watermark < end_offset:
             return replicas.committed.reached(partition.tp, end_offset)
@@ -210,11 +239,15 @@ class Appends:
 
 
 def _attributes(records: Buffer) -> int:
-    """Messages of older formats have a part of their time there. They are refused later, as what they are."""
+    """Return the low byte of a batch's attributes, or 0 if the bytes are too short or not in the current batch format.
+
+    Older formats have a part of their timestamp at this position. They are refused later, with their own error.
+    """
     return records[ATTRIBUTES_AT] if len(records) > ATTRIBUTES_AT and records[MAGIC_AT] == MAGIC else 0
 
 
 def _is_transactional(request: ProduceRequest) -> bool:
+    """Return whether any batch of the request is transactional."""
     for topic in request.topics:
         for one in topic.partitions:
             if one.records is not None and _attributes(one.records) & TRANSACTIONAL:

@@ -17,6 +17,7 @@ def handle_push_telemetry(services: ConnectionServices, call: Call[requests.Push
 
 
 def _take(services: ConnectionServices, call: Call[requests.PushTelemetry]) -> ErrorCode:
+    """Validate a client's pushed metrics, pass them on for the collector, and return the error code for the response."""
     message = call.message
     if message.client_instance_id == NO_CLIENT_ID:
         return ErrorCode.invalid_request

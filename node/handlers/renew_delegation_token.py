@@ -1,6 +1,6 @@
 # RenewDelegationToken, v1 and v2
 # v2: flexible
-"""Postpones the end of a delegation token (KIP-48)."""
+"""Postpones the expiry of a delegation token (KIP-48)."""
 
 from quorumlog.metadata.access.requests import PutToken
 from quorumlog.security.tokens import find, renewed

@@ -1,6 +1,6 @@
 # SaslAuthenticate, v0 to v2
 # v1: lifetime of the session (KIP-368)    v2: flexible
-"""One message of the SASL mechanism that the client has chosen (KIP-152)."""
+"""Handles one message of the SASL mechanism that the client has chosen (KIP-152)."""
 
 from quorumlog.security.sasl.exchange import AuthenticationFailed
 from quorumlog.wire import requests, responses

@@ -38,7 +38,7 @@ def handle_share_acknowledge(services: ShareServices, call: Call[requests.ShareA
 
 
 def _intervene(services: ShareServices, call: Call[requests.ShareAcknowledge], group_id: str, number: int | None) -> Outcomes:
-    """An operator ends locks, or replays records."""
+    """Apply an operator's request to end locks, or, with a replay number, to replay records. Return each partition's outcome."""
     if number:
         JOB_QUEUES.check_level(services.image, ErrorCode.unsupported_version)
     outcomes: Outcomes = {}
@@ -52,6 +52,7 @@ def _intervene(services: ShareServices, call: Call[requests.ShareAcknowledge], g
 
 
 async def _answer(services: ShareServices, call: Call[requests.ShareAcknowledge], group_id: str, outcomes: Outcomes) -> Fields:
+    """Wait until the acknowledgments are stored, and return the response with each partition's result."""
     await all_stored(outcomes.values())
     errors = {place: error for place, outcome in outcomes.items() if (error := error_of(outcome)) is not None}
     named = [(topic.topic_id, item.partition_index) for topic in call.message.topics for item in topic.partitions]

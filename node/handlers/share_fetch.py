@@ -1,8 +1,10 @@
 # ShareFetch, v1 to v2
 # v2: record_limit (KIP-1206), renewal of locks (KIP-1222)
-"""Applies a member's acknowledgments, and locks records for it. Batches are returned, with the offsets that it has got.
+"""Applies a share group member's acknowledgments, and locks more records for it.
 
-acknowledge -> take from each partition, waiting until there is something -> both are stored, with one write -> response
+The response has whole batches, and the ranges of offsets in them that the member has acquired.
+
+    acknowledge -> acquire from each partition, waiting until there are records -> store both with one write -> respond
 """
 
 import asyncio
@@ -32,8 +34,8 @@ from .shared.sharing import Fields, Outcomes, acknowledge, all_stored, error_of,
 
 WAIT_MAX_S = 300.0
 SHORT_WAIT_S = 0.02
-COLD_ROUNDS_MAX = 8  # after the client's time is over
-RECORDS_MAX = 100_000  # of one response
+COLD_ROUNDS_MAX = 8  # the most prefetches from disk after `max_wait_ms` has passed
+RECORDS_MAX = 100_000  # in one response
 BATCH_OPTIMIZED, RECORD_LIMIT = 0, 1
 NO_RECORDS: Fields = {"acknowledge_error_code": 0, "acknowledge_error_message": None, "records": b"", "acquired_records": ()}
 
@@ -55,7 +57,8 @@ def handle_share_fetch(services: ShareServices, call: Call[requests.ShareFetch])
         shares.summons.review(session.group_id)
     acknowledged, config = acknowledge(services, call, session, is_fetch=True), shares.config_of(session.group_id)
     has_no_jobs = message.max_records > 0 and (session.asks_in_turn or message.share_session_epoch == INITIAL_EPOCH)
-    if config.limits_members and has_no_jobs:  # its client has lost an acknowledgment, and the lock would keep it from working
+    # If an idle member still holds locks, its client has lost an acknowledgment. The locks would keep it from getting new jobs.
+    if config.limits_members and has_no_jobs:
         shares.release(session)
     fetch = ShareFetch(services, call, session, config, acknowledged)
     if message.share_session_epoch == FINAL_EPOCH:
@@ -65,6 +68,7 @@ def handle_share_fetch(services: ShareServices, call: Call[requests.ShareFetch])
 
 
 def _check(message: requests.ShareFetch) -> None:
+    """Raise INVALID_REQUEST if the acquire mode is unknown, or the fields of a ShareFetch request contradict each other."""
     if message.is_renew_ack and (message.max_wait_ms or message.min_bytes or message.max_bytes or message.max_records):
         raise ClusterError(ErrorCode.invalid_request, "with IsRenewAck, MaxWaitMs, MinBytes, MaxBytes and MaxRecords must be 0")
     if message.share_acquire_mode not in (BATCH_OPTIMIZED, RECORD_LIMIT):
@@ -76,7 +80,7 @@ def _check(message: requests.ShareFetch) -> None:
 
 
 class ShareFetch:
-    """Lives while one request is handled."""
+    """One ShareFetch request in progress: it acquires records for a member, waits if there are none, and builds the response."""
 
     def __init__(
         self,
@@ -95,17 +99,21 @@ class ShareFetch:
         self._bytes_max = services.throttling.fetch_bytes_max(call, min(message.max_bytes, services.config.fetch_bytes_max))
         self._prefetched = Prefetched()
         self._shares: dict[TopicIdPartition, SharePartition] = {}
-        self._taken: dict[TopicIdPartition, tuple[Taken, Stored]] = {}
+        self._taken: dict[
+            TopicIdPartition, tuple[Taken, Stored]
+        ] = {}  # acquired records, and the wait until their locks are stored
         self._errors: dict[TopicIdPartition, ClusterError] = {}
-        self._miss: list[CacheMiss] = []
-        self._is_interrupted = False
+        self._miss: list[CacheMiss] = []  # what to prefetch from disk before the next attempt
+        self._is_interrupted = False  # the last attempt stopped early, so the next one follows without a wait
 
     @property
     def _is_done(self) -> bool:
+        """Whether the request needs no more attempts: it has records or an error, or it wants no records."""
         wants_records = self._session.is_open and self._call.message.max_records > 0 and self._bytes_max > 0
         return bool(self._taken or self._errors) or not wants_records
 
     def attempt(self, *, is_last: bool) -> None:
+        """Try once to acquire records from the session's partitions, without waiting. The last attempt ignores `min_bytes`."""
         self._miss, self._is_interrupted = [], False
         if self._is_done:
             return
@@ -119,6 +127,7 @@ class ShareFetch:
             room -= self._take(share, room)
 
     def _share(self, place: TopicIdPartition) -> SharePartition | None:
+        """Return the group's share partition, and start to load it if needed. On an error, record that and return None."""
         try:
             partition = led_partition(self._services, self._call, place)
             known = self._shares.get(place)
@@ -131,11 +140,12 @@ class ShareFetch:
         return share
 
     def _has_enough(self, shares: list[SharePartition]) -> bool:
+        """Return whether the share partitions together have the request's `min_bytes` ready."""
         ready = sum(share.bytes_ready for share in shares)
         return ready >= min(self._call.message.min_bytes, self._bytes_max)
 
     def _take(self, share: SharePartition, room: int) -> int:
-        """Returns the bytes that it has taken."""
+        """Acquire records from one share partition within the byte limit `room`, and return their size in bytes."""
         if not self._session.may_fetch_ahead or self._config.is_pushed:  # a gateway first renews the locks that it knows
             share.take_back(self._session.member_id)
         if self._config.limits_members and not self._session.asks_in_turn:
@@ -156,18 +166,22 @@ class ShareFetch:
                 self._session.owed.add(share.place)
                 self._session.served_at = share.used_at
                 self._session.owed_until = share.used_at + self._demand.turns * self._config.share_record_lock_duration_ms / 1000
-        elif taken.miss is not None and taken.miss.arrival is None:  # an object is awaited like new records
+        elif taken.miss is not None and taken.miss.arrival is None:  # a read from the object store is awaited like new records
             self._miss.append(taken.miss)
         self._is_interrupted |= taken.is_interrupted
         return taken.size
 
     async def answer(self) -> Fields:
+        """Wait for records if there are none yet, wait until acknowledgments and locks are stored, and return the response."""
         if not self._is_done:
             await self._wait()
         await all_stored([*self._acknowledged.values(), *(stored for _, stored in self._taken.values())])
         return self._response()
 
     async def _wait(self) -> None:
+        """Try again to acquire records after each change, until that succeeds, the wait expires, or another node summons the
+        member.
+        """
         now, progress, late_rounds = asyncio.get_running_loop().time, asyncio.Event(), 0
         deadline = now() + min(self._wait_max_s(), self._call.message.max_wait_ms / 1000)
         tps = [share.partition.tp for share in self._shares.values()]
@@ -195,17 +209,19 @@ class ShareFetch:
             self._session.wakes.remove(progress.set)
 
     def _wait_max_s(self) -> float:
+        """Return the node's own limit on the wait for records, which is short if a long wait would stall the member."""
         image = self._services.image
         if self._demand.records <= 0:  # the member is at its limit, and its acknowledgments wait for this response
             return max(SHORT_WAIT_S, (self._services.clock.now() - self._session.served_at) / 10)
         if not self._session.asks_in_turn or len(image.brokers) == 1:
             return WAIT_MAX_S
-        if image.level < QUEUES:  # without summons, it gets only one record of a key in each round
+        if image.level < QUEUES:  # without summons, the member gets one record of a key per round over the nodes
             return SHORT_WAIT_S if self._config.share_ordering == "key" else WAIT_MAX_S
-        is_new = self._call.message.share_session_epoch == INITIAL_EPOCH  # only a node that knows it can summon it
+        is_new = self._call.message.share_session_epoch == INITIAL_EPOCH  # a node can summon only a member with a session there
         return SHORT_WAIT_S if is_new and self._config.share_assignor == "all" else WAIT_MAX_S
 
     def _response(self) -> Fields:
+        """Build the response from the results of the acknowledgments, the errors, and the records whose locks were stored."""
         is_full = self._call.message.share_session_epoch == INITIAL_EPOCH
         partitions: dict[TopicIdPartition, Fields] = {place: {} for place in (self._session.wanted if is_full else ())}
         errors = dict(self._errors)
@@ -215,7 +231,7 @@ class ShareFetch:
                 partitions[place] = {"acknowledge_error_code": error.code, "acknowledge_error_message": error.message}
                 errors.setdefault(place, error)
         for place, error in self._errors.items():
-            # Members end at a code that they do not expect for a partition.
+            # Clients treat an unexpected code for a partition as fatal.
             code = ErrorCode.not_leader_or_follower if error.code is ErrorCode.request_timed_out else error.code
             partitions.setdefault(place, {}).update(error_code=code, error_message=error.message)
         for place, (taken, stored) in self._taken.items():
@@ -225,6 +241,10 @@ class ShareFetch:
         return response_of(self._services, self._call, self._session.group_id, partitions, errors)
 
     def _records(self, place: TopicIdPartition, taken: Taken) -> Fields:
+        """Return the response fields for a partition's acquired records, and charge their bytes to the metrics and the quota.
+
+        Adjacent ranges with the same delivery count are merged.
+        """
         services = self._services
         services.writes.traffic.bytes_out[self._shares[place].partition.tp.topic] += taken.size
         if services.throttling.is_on:

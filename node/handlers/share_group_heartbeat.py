@@ -1,5 +1,5 @@
 # ShareGroupHeartbeat, v1
-"""A member of a share group joins, gets its partitions, and leaves."""
+"""Handles the heartbeat with which a member joins a share group, gets its partitions, or leaves."""
 
 from collections.abc import Awaitable
 

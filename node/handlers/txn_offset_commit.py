@@ -20,6 +20,7 @@ from ..kafka.services import CoordinatorServices
 from .shared.groups import check_group_id, request_of
 from .shared.transactions import producer_of
 
+# The first versions that handle COORDINATOR_LOAD_IN_PROGRESS, know TRANSACTION_ABORTABLE, and need no AddOffsetsToTxn.
 LOADING_VERSION, ABORTABLE_VERSION, ADDING_VERSION = 2, 4, 5
 
 
@@ -42,7 +43,11 @@ async def handle_txn_offset_commit(
 
 
 async def _verified(services: CoordinatorServices, call: Call[requests.TxnOffsetCommit], producer: Producer) -> Guard | None:
-    """Check with the transaction's coordinator, unless this partition takes part already. Raises ClusterError."""
+    """Verify with the transaction coordinator that the group's offsets partition is in the transaction, and return the guard.
+
+    From version 5 on, this also adds the partition. Returns None if the transaction is already open on the partition. Raises
+    ClusterError.
+    """
     led = services.groups.led_by_us(call.message.group_id)
     led.loaded()
     guard = led.partition.appender.guard_for(*producer)
@@ -57,6 +62,7 @@ async def _verified(services: CoordinatorServices, call: Call[requests.TxnOffset
 
 
 def _refused(call: Call[requests.TxnOffsetCommit], code: ErrorCode) -> responses.TxnOffsetCommit:
+    """Return a response with the same error for each partition, translated to a code that the client's version handles."""
     if code is ErrorCode.concurrent_transactions and call.version < ADDING_VERSION:
         code = ErrorCode.coordinator_load_in_progress
     if code is ErrorCode.not_enough_replicas:  # for temporary errors: the client tries again at the same coordinator

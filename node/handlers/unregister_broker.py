@@ -18,7 +18,7 @@ async def handle_unregister_broker(
 ) -> responses.UnregisterBroker:
     node_id = call.message.broker_id
     if services.image.is_live(node_id):
-        # It would register anew at once, and its replicas count as lost: nobody remembers whose disk an unknown broker brings.
+        # A live broker would register again at once. Its replicas would count as lost, because its storage id is forgotten.
         sentence = f"broker {node_id} is live; only one that has stopped can be unregistered"
         return {"error_code": ErrorCode.invalid_request, "error_message": sentence}
     try:

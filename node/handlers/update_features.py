@@ -22,7 +22,7 @@ DIRECTIONS = {1: Direction.UPGRADE, 2: Direction.SAFE_DOWNGRADE, 3: Direction.UN
 
 
 async def handle_update_features(services: ControllerServices, call: Call[requests.UpdateFeatures]) -> responses.UpdateFeatures:
-    """None is changed if one cannot be."""
+    """Change the cluster's feature level through the controller. If any update of the request is invalid, nothing is changed."""
     updates = call.message.feature_updates
     names = [update.feature for update in updates]
     code, message = ErrorCode.none, None
@@ -44,7 +44,10 @@ async def handle_update_features(services: ControllerServices, call: Call[reques
 def _request_of(
     update: requests.UpdateFeaturesFeatureUpdate, call: Call[requests.UpdateFeatures], image: Image
 ) -> UpdateLevel | None:
-    """None if there is nothing to do. Raises INVALID_UPDATE_VERSION or INVALID_REQUEST."""
+    """Convert a feature update to a controller request, or return None if a fixed feature already has the requested level.
+
+    Raises INVALID_UPDATE_VERSION or INVALID_REQUEST.
+    """
     name, wanted = update.feature, update.max_version_level
     if name != FEATURE:
         held = next((one.level for one in features_of(image) if one.name == name), None)
@@ -62,6 +65,7 @@ def _request_of(
 
 
 def _explained(error: ClusterError) -> tuple[ErrorCode, str]:
+    """Return the code and the message for an error, with a clearer message if the controller is too old to know levels."""
     if error.code is ErrorCode.invalid_request and "unknown here" in error.message:
         return (
             ErrorCode.invalid_update_version,

@@ -32,7 +32,7 @@ async def handle_update_raft_voter(
 
 
 def _leader(services: ControllerServices) -> responses.UpdateRaftVoterCurrentLeader:
-    """The leader of the quorum, as far as this node knows."""
+    """Return the id, term and address of the quorum's leader, or placeholder values if this node does not know them."""
     leader = services.cluster.leader
     address = None if leader is None else services.quorum.addresses.of(leader)
     if leader is None or address is None:

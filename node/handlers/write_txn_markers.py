@@ -1,7 +1,8 @@
 # WriteTxnMarkers, v1 to v2
 # v2: the version of transactions, so that a marker ends no transaction of its own epoch (KIP-1228)
-"""Ends hanging transactions on partitions, for tools (`kafka-transactions abort`). The coordinators here use another way, which
-also names the leader's epoch (`markers.py`).
+"""Ends hanging transactions on partitions, for tools such as `kafka-transactions abort`.
+
+quorumlog's coordinators do not use this API. Their own messages also name the leader epoch (`node/coordination/markers.py`).
 """
 
 from quorumlog.coordinators.transactions.state import EPOCH_BUMPS_FROM
@@ -27,6 +28,7 @@ async def handle_write_txn_markers(
 
 
 async def _write(services: CoordinatorServices, wanted: requests.WriteTxnMarkersMarker) -> responses.WriteTxnMarkersMarker:
+    """Write one producer's commit or abort marker to the requested partitions, and return each partition's error code."""
     places = [TopicPartition(topic.name, index) for topic in wanted.topics for index in topic.partition_indexes]
     states = {tp: services.image.partition(*tp) for tp in places}
     targets = {tp: Target(state.topic_id, state.partition, ANY_LEADER_EPOCH) for tp, state in states.items() if state is not None}

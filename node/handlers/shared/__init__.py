@@ -1,4 +1,4 @@
-"""Functions for several handlers, which are no Kafka API.
+"""Functions that several handlers use. No file here is a Kafka API.
 
 Change here: rules that apply to several APIs.
 """

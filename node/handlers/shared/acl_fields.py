@@ -1,4 +1,4 @@
-"""ACLs as the requests and responses of Kafka write them."""
+"""Converts the fields of Kafka's ACL requests to ACLs and ACL filters."""
 
 from enum import IntEnum
 from typing import TypeVar
@@ -13,7 +13,10 @@ E = TypeVar("E", bound=IntEnum)
 
 
 def acl_of(creation: requests.CreateAclsCreation) -> Acl:
-    """Raises INVALID_REQUEST for a number without a meaning. The controller checks the rest."""
+    """Convert one entry of a CreateAcls request to an ACL.
+
+    Raises INVALID_REQUEST for an unknown enum value. The controller validates the rest.
+    """
     return Acl(
         resource_type=_known(ResourceType, creation.resource_type),
         pattern_type=_known(PatternType, creation.resource_pattern_type),
@@ -26,7 +29,7 @@ def acl_of(creation: requests.CreateAclsCreation) -> Acl:
 
 
 def filter_of(wanted: requests.DescribeAcls | requests.DeleteAclsFilter) -> AclFilter:
-    """Raises INVALID_REQUEST."""
+    """Convert the fields of DescribeAcls or DeleteAcls to an ACL filter. Raises INVALID_REQUEST for an unknown enum value."""
     return AclFilter(
         resource_type=_known(ResourceType, wanted.resource_type_filter),
         pattern_type=_known(PatternType, wanted.pattern_type_filter),
@@ -39,6 +42,7 @@ def filter_of(wanted: requests.DescribeAcls | requests.DeleteAclsFilter) -> AclF
 
 
 def _known(kind: type[E], number: int) -> E:
+    """Return the member of an enum that has this number. Raises INVALID_REQUEST if there is none."""
     try:
         return kind(number)
     except ValueError:

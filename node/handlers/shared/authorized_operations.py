@@ -1,4 +1,4 @@
-"""The operations that a client may perform, as bits (KIP-430), and whether it may know of a resource at all."""
+"""The bit fields of a client's authorized operations (KIP-430), and the check whether it may describe a resource."""
 
 from typing import Any
 
@@ -12,7 +12,7 @@ ALL = {resource_type: sum(1 << operation for operation in operations) for resour
 
 
 def authorized_operations(services: Basics, call: Call[Any], resource_type: ResourceType, name: str) -> int:
-    """A bit for each operation that the client may perform on the resource."""
+    """Return a bit field with one bit set for each operation that the client may perform on the resource."""
     if not services.authorizer.is_enforced:
         return ALL[resource_type]
     allows = services.authorizer.allows
@@ -20,7 +20,10 @@ def authorized_operations(services: Basics, call: Call[Any], resource_type: Reso
 
 
 def cluster_operations(services: Basics, call: Call[Any]) -> int:
-    """None without permission to describe the cluster, as in Kafka."""
+    """Return the bit field of the operations that the client may perform on the cluster.
+
+    As in Kafka, it is 0 if the client may not describe the cluster.
+    """
     if not may_describe(services, call, ResourceType.CLUSTER, CLUSTER_NAME):
         return 0
     return authorized_operations(services, call, ResourceType.CLUSTER, CLUSTER_NAME)

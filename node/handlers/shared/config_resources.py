@@ -1,4 +1,4 @@
-"""The types of resources with settings, by Kafka's numbers, and changes of settings through the controller."""
+"""Kafka's numbers for the types of configurable resources, and the code that AlterConfigs and IncrementalAlterConfigs share."""
 
 from collections.abc import Callable, Mapping, Sequence
 from typing import TypeVar
@@ -20,7 +20,7 @@ from .tenants import check_may_manage_tenants
 from .timeouts import UNSTATED_S
 
 TOPIC, BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP = 2, 4, 8, 16, 32
-MIRROR = 100  # ours, far from Kafka's numbers
+MIRROR = 100  # this type and the next two are quorumlog's own, so their numbers are far from Kafka's
 TENANT = 101
 SUBSCRIPTION = 102
 KINDS = {
@@ -38,7 +38,7 @@ Resource = TypeVar("Resource", requests.AlterConfigsResource, requests.Increment
 
 
 def no_settings(resource_type: int) -> ClusterError:
-    """The error for a type of resource that has no settings here."""
+    """Return the INVALID_REQUEST error for a resource type that cannot be configured."""
     others = {BROKER_LOGGER: " (broker loggers)"}
     return ClusterError(
         ErrorCode.invalid_request,
@@ -55,7 +55,10 @@ async def alter(
     *,
     validate_only: bool,
 ) -> responses.AlterConfigs:
-    """The response to a request whose resources `changes_of` translates. Each resource has its own result."""
+    """Authorize changes of settings, submit them to the controller, and return a response with one result per resource.
+
+    `changes_of` converts a resource of the request to the controller's form.
+    """
     understood: list[ResourceChanges] = []
     results: list[responses.AlterConfigsResponse] = []
     for resource in resources:
@@ -81,7 +84,10 @@ async def alter(
 
 
 def _check_may_throttle(services: ControllerServices, client: Client, topic: ResourceChanges) -> None:
-    """Tools send back the values that they have read, so an unchanged one passes. Raises POLICY_VIOLATION."""
+    """Raise POLICY_VIOLATION if a tenant's user sets the throttled replicas of a topic.
+
+    An unchanged value is allowed, because tools send back the values that they have read.
+    """
     held: Mapping[str, str] = services.image.topic_configs.get(topic.name, {})
     for one in topic.changes:
         if one.key in THROTTLED and one.value and one.value != held.get(one.key) and services.authorizer.tenant_of(client):
@@ -89,7 +95,10 @@ def _check_may_throttle(services: ControllerServices, client: Client, topic: Res
 
 
 def _check_may_copy_rules(services: ControllerServices, client: Client, mirror: ResourceChanges) -> None:
-    """A client that chooses the source of such a mirror creates ACLs and tenants. Raises ClusterError."""
+    """Raise ClusterError if the client may not configure a mirror that copies ACLs and tenants from its source.
+
+    A client that chooses the source of such a mirror in effect creates ACLs and tenants, so it needs those permissions.
+    """
     given = {one.key for one in mirror.changes if one.value}
     if RULES in given or (SERVERS in given and RULES in services.image.mirror_configs.get(mirror.name, ())):
         services.authorizer.require(client, Operation.ALTER, ResourceType.CLUSTER)
@@ -97,7 +106,7 @@ def _check_may_copy_rules(services: ControllerServices, client: Client, mirror: 
 
 
 def _check_topic_name(name: str) -> None:
-    """An invalid topic name has another code than a topic that does not exist, as in Kafka."""
+    """Raise ClusterError if a topic name is empty or invalid. As in Kafka, the code differs from that of an unknown topic."""
     if not name:
         raise ClusterError(ErrorCode.invalid_request, "the settings of a topic without a name; all topics' are those of brokers")
     check_name(name)
@@ -106,6 +115,7 @@ def _check_topic_name(name: str) -> None:
 async def _submit(
     services: ControllerServices, resources: list[ResourceChanges], validate_only: bool
 ) -> list[responses.AlterConfigsResponse]:
+    """Send changes of settings to the controller, wait for the other nodes to apply them, and return each resource's result."""
     results = []
     async for part, reply in decided(
         services,

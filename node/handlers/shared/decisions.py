@@ -1,7 +1,10 @@
-"""Sends an admin request to the controller in parts.
+"""Sends a large admin request to the controller in parts.
 
-Each item costs the controller a decision, and it handles no other request meanwhile. A part is committed before the next one is
-sent.
+The controller handles no other request while it decides on the items of one, so each part has a limited *weight*: an estimate of
+its cost. A part is committed before the next one is sent.
+
+For example, 60 new topics with one partition each weigh 8 each (`PARTITION_WEIGHT`). With a `PART_WEIGHT` of 200 they are sent in
+parts of 25, 25 and 10. An item that is heavier than the limit is a part by itself.
 """
 
 from collections import Counter
@@ -33,10 +36,11 @@ async def decided(
     timeout_s: float,
     admits: Callable[[T], bool] = lambda _: True,
 ) -> AsyncIterator[tuple[tuple[T, ...], Reply | ClusterError]]:
-    """Each part with the controller's reply or refusal. Parts that were not sent within the timeout get REQUEST_TIMED_OUT.
+    """Send the items of an admin request to the controller in parts, and yield each part with its reply or error.
 
-    The controller refuses repeated items, so items with the same `key` are in the same part. Those that `admits` refuses get
-    THROTTLING_QUOTA_EXCEEDED.
+    `request_of` builds the request for a part. Items whose `key` is repeated are all sent in the first part, so that the
+    controller sees the repetition and can refuse it. Items that `admits` refuses are not sent, and get THROTTLING_QUOTA_EXCEEDED.
+    Parts that were not sent within the timeout get REQUEST_TIMED_OUT.
     """
     admitted = [admits(thing) for thing in things]
     if not all(admitted):
@@ -54,7 +58,7 @@ async def decided(
 
 
 def item_results(reply: Reply | ClusterError, count: int) -> Sequence[ItemResult]:
-    """One for each item of a part. A refusal applies to all of them."""
+    """Return one result for each of the `count` items of a controller request. If the request failed, each has its error."""
     if isinstance(reply, ClusterError):
         return [ItemResult(reply.code, reply.message)] * count
     assert isinstance(reply, ItemResults)
@@ -62,6 +66,7 @@ def item_results(reply: Reply | ClusterError, count: int) -> Sequence[ItemResult
 
 
 def _parts(things: Sequence[T], key: Callable[[T], Hashable], weight: Callable[[T], int]) -> Iterator[tuple[T, ...]]:
+    """Split items into parts of at most PART_WEIGHT. All items with a repeated key form the first part, whatever its weight."""
     times_named = Counter(map(key, things))
     repeated = tuple(thing for thing in things if times_named[key(thing)] > 1)
     if repeated:
@@ -81,10 +86,13 @@ def _parts(things: Sequence[T], key: Callable[[T], Hashable], weight: Callable[[
 
 
 def default_partitions(services: ControllerServices, topic: str) -> int:
-    """Of a new topic that names no number."""
+    """Return the number of partitions that a new topic gets if the request does not specify one."""
     return default_number(services.image, topic, DEFAULT_PARTITIONS, services.config.num_partitions)
 
 
 def text_weight(*texts: str | None) -> int:
-    """The weight of texts: a whole part must fit into one entry of the quorum's log."""
+    """Return the weight that long strings add to a controller request: 1 for each 10,000 characters.
+
+    This limits the size of a part, which must fit into one entry of the metadata log.
+    """
     return sum(len(text) for text in texts if text is not None) // 10_000

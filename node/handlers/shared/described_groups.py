@@ -1,4 +1,4 @@
-"""The response of ConsumerGroupDescribe and of ShareGroupDescribe, which differ only in the members' fields."""
+"""Builds the responses to ConsumerGroupDescribe and ShareGroupDescribe, which differ only in the members' fields."""
 
 from collections.abc import Callable
 from typing import Any
@@ -17,6 +17,8 @@ Describing = Call[requests.ConsumerGroupDescribe] | Call[requests.ShareGroupDesc
 
 
 async def described_groups(services: CoordinatorServices, call: Describing, describe: Callable[[GroupShard, str], Body]) -> Any:
+    """Return the description or the error of each requested group. `describe` reads one group from its shard."""
+
     def operation(group_id: str, shard: GroupShard, waiter: Waiter) -> Result:
         check_group_id(group_id)
         return Result((), (Reply(waiter, describe(shard, group_id)),))
@@ -29,7 +31,10 @@ async def described_groups(services: CoordinatorServices, call: Describing, desc
 
 
 def _without_secrets(services: CoordinatorServices, call: Describing, group: Any) -> Any:
-    """Assignments name topics. A client that may not describe one of them is refused the whole group, as in Kafka."""
+    """Return a group's description, or an authorization error if its assignments name a topic that the client may not describe.
+
+    Kafka also refuses the whole group in this case.
+    """
     names = {
         topic["topic_name"]
         for member in group.get("members", ())

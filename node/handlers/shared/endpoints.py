@@ -1,4 +1,4 @@
-"""The brokers as a client can reach them: at the addresses of the listener to which it is connected (KIP-103)."""
+"""The addresses at which a client can reach the brokers: those of the listener to which it is connected (KIP-103)."""
 
 from collections.abc import Iterable
 
@@ -8,12 +8,15 @@ from quorumlog.wire.errors import ErrorCode
 
 
 def live_brokers(image: Image, listener: str) -> dict[int, tuple[Broker, Endpoint]]:
-    """By id, in order. A broker without this listener is left out, as in Kafka."""
+    """Return the unfenced brokers with their endpoints for a listener, ordered by node id.
+
+    As in Kafka, a broker without this listener is left out.
+    """
     return {node: reached for node, reached in known_brokers(image, listener).items() if not reached[0].fenced}
 
 
 def known_brokers(image: Image, listener: str) -> dict[int, tuple[Broker, Endpoint]]:
-    """Fenced ones, too."""
+    """Return all registered brokers that have a listener, including fenced ones, with their endpoints, ordered by node id."""
     found = ((node, broker, broker.endpoint(listener)) for node, broker in sorted(image.brokers.items()))
     return {node: (broker, endpoint) for node, broker, endpoint in found if endpoint is not None}
 
@@ -24,7 +27,7 @@ def hide_leaders(
     listener: str,
     error: ErrorCode,
 ) -> None:
-    """A partition whose leader lacks this listener has no leader for the client. Changes the described topics."""
+    """Replace each leader that lacks the client's listener with "no leader" and `error`. Modifies `topics` in place."""
     hidden = {node for node, broker in image.brokers.items() if broker.endpoint(listener) is None}
     if not hidden:
         return

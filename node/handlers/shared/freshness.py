@@ -1,8 +1,8 @@
-"""Responses that a leader may give only while the controller confirms it.
+"""Checks that keep a node with stale metadata from giving wrong responses.
 
-A leader that was replaced learns of its successor late, or not at all while it is cut off. Its records below the high watermark
-are committed and can be read. But it cannot know alone whether a record is stored, or whether records are gone that a consumer
-has read.
+A deposed leader learns of its successor late, or not at all during a network partition. Its records below the high watermark are
+committed and can still be read. But without a recent confirmation from the controller, it cannot know whether a new record will
+survive, or whether a consumer's position beyond its log is really out of range.
 """
 
 from quorumlog.partitions.partition import Partition
@@ -16,23 +16,23 @@ OUTDATED = "this node cannot keep up with the metadata: check its disk"
 
 
 def check_not_outdated(services: Basics) -> None:
-    """Raises BadRequest if this node cannot trust its image. That closes the connection, and the client asks another."""
+    """Raise BadRequest if this node's metadata is outdated. That closes the connection, so the client tries another node."""
     if services.session.is_outdated:
         raise BadRequest(OUTDATED)
 
 
 def check_fresh(services: Basics) -> None:
-    """Raises NOT_LEADER_OR_FOLLOWER if the controller may have elected another leader without the knowledge of this node."""
+    """Raise NOT_LEADER_OR_FOLLOWER if this node has lost contact with the controller, which may have elected other leaders."""
     if not services.session.is_fresh:
         raise ClusterError(ErrorCode.not_leader_or_follower, f"node {services.config.node_id} has lost touch with the controller")
 
 
 def check_not_behind(services: Basics, partition: Partition, *, offset: Offset, epoch: LeaderEpoch) -> None:
-    """Raises NOT_LEADER_OR_FOLLOWER if a consumer may have read from the successor of this leader.
+    """Raise NOT_LEADER_OR_FOLLOWER if a consumer is ahead of this replica, and the node has lost contact with the controller.
 
-    `offset` is where the consumer is, `epoch` the leader epoch of the last record that it read. If the response were that these
-    are beyond the log, the consumer would start again at the first record. Java clients and librdkafka do not use an old leader
-    in this state; kafka-python 3.0 does, because it accepts metadata with an older leader epoch.
+    Such a consumer may have read from a newer leader. `offset` is its position, and `epoch` the leader epoch of the last record
+    that it read. If the response said that these are beyond the log, the consumer would restart at the first record. Java clients
+    and librdkafka do not go back to an old leader; kafka-python 3.0 does, because it accepts metadata with an older leader epoch.
     """
     if offset > partition.log_end_offset or epoch > partition.leader_epoch:
         check_fresh(services)

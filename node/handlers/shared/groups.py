@@ -24,20 +24,25 @@ Refused = Callable[[ClusterError], Body]
 
 
 def request_of(call: Call[Message], waiter: Waiter) -> Request[Message]:
+    """Convert a client's call to a request for a group shard, which sends its reply to `waiter`."""
     return Request(waiter, call.version, call.message, call.client_id or "", host_of(call))
 
 
 def host_of(call: Call[Any]) -> str:
-    return f"/{call.client.host}"  # as Java writes an address, and Kafka a member's host
+    """Return the client's address as Kafka shows a member's host: in Java's form, with a leading slash."""
+    return f"/{call.client.host}"
 
 
 def refusal(error: ClusterError) -> Any:
-    """The body of any response that has a code and a message."""
+    """Return a response body that has only the code and the message of an error."""
     return {"error_code": error.code, "error_message": error.message}
 
 
 def answered(answer: Answer, refused: Refused[Body]) -> Body | Awaitable[Body]:
-    """The body, without a wait if it is there already."""
+    """Return the response body for a shard's reply: at once if the reply is ready, otherwise as an awaitable.
+
+    `refused` builds the body if the reply is an error.
+    """
     return _body(answer.result(), refused) if answer.done() else _answered_later(answer, refused)
 
 
@@ -46,34 +51,40 @@ async def _answered_later(answer: Answer, refused: Refused[Body]) -> Body:
 
 
 def _body(outcome: Outcome, refused: Refused[Body]) -> Body:
-    """A shard's replies to all APIs share one type."""
+    """Return a shard's reply as a response body, or the body that `refused` builds if the reply is an error."""
     return refused(outcome) if isinstance(outcome, ClusterError) else cast(Body, outcome)
 
 
 async def all_answered(answers: Sequence[Answer], refused: Iterable[Refused[Body]]) -> list[Body]:
+    """Wait for several replies of shards, and return their response bodies. `refused` has an error converter for each."""
     return [_body(await answer, one) for answer, one in zip(answers, refused, strict=True)]
 
 
 async def of_each_group(
     services: CoordinatorServices, named: Iterable[str], operation: Callable[[str, GroupShard, Waiter], Result], *, logs: bool
 ) -> list[Any]:
-    """The reply or the refusal for each group of a request. A group that is named several times has one."""
+    """Run an operation on the shard of each named group, and return one reply or error body per distinct group.
+
+    `logs` says whether the operation may append records.
+    """
     group_ids = list(dict.fromkeys(named))
     answers = [services.groups.submit(group_id, partial(operation, group_id), logs=logs) for group_id in group_ids]
     return await all_answered(answers, [partial(refusal_of_group, group_id) for group_id in group_ids])
 
 
 def refusal_of_group(group_id: str, error: ClusterError) -> Any:
+    """Return the response entry for a group whose request failed with `error`."""
     return {"group_id": group_id, "error_code": error.code, "error_message": error.message}
 
 
 def check_group_id(group_id: str) -> None:
-    """Raises INVALID_GROUP_ID for an empty id, if Kafka refuses it."""
+    """Raise INVALID_GROUP_ID if the group id is empty. Only the APIs in which Kafka refuses an empty id call this."""
     if not group_id:
         raise ClusterError(ErrorCode.invalid_group_id, "the group id is empty")
 
 
 def add_operations(services: Basics, call: Call[Any], groups: Iterable[Described]) -> None:
+    """Add the client's authorized operations (KIP-430) to each described group that has no error."""
     for group in groups:
         if not group.get("error_code"):
             group["authorized_operations"] = authorized_operations(services, call, ResourceType.GROUP, group["group_id"])

@@ -1,4 +1,7 @@
-"""The present leader and its address, for clients that used another node. They then need no metadata request (KIP-951)."""
+"""Hints that name a partition's current leader and its address in an error response (KIP-951).
+
+A client that has used the wrong node then needs no Metadata request.
+"""
 
 from collections.abc import Iterable
 
@@ -13,7 +16,7 @@ MOVED = (ErrorCode.not_leader_or_follower, ErrorCode.fenced_leader_epoch)
 
 
 def leader_hint(image: Image, tp: TopicPartition, code: ErrorCode) -> CurrentLeader | None:
-    """The partition's leader, if the error means that the client sent the request to the wrong node."""
+    """Return the partition's current leader if the error code means that the client used the wrong node, otherwise None."""
     if code not in MOVED:
         return None
     state = image.partition(tp.topic, tp.partition)
@@ -21,6 +24,6 @@ def leader_hint(image: Image, tp: TopicPartition, code: ErrorCode) -> CurrentLea
 
 
 def endpoints_of(image: Image, listener: str, hints: Iterable[CurrentLeader | None]) -> tuple[NodeEndpoint, ...]:
-    """Where a client of this listener reaches the leaders."""
+    """Return the addresses, for one listener, of the live leaders that the hints name."""
     leaders, live = {hint.leader_id for hint in hints if hint is not None}, live_brokers(image, listener)
     return tuple(NodeEndpoint(node, at.host, at.port, broker.rack) for node, (broker, at) in live.items() if node in leaders)

@@ -1,4 +1,4 @@
-"""The response to a produce request, and what it waits for.
+"""Waits until the batches of a Produce request are durable, and builds the response.
 
 acks=all waits for the high watermark, acks=1 for this node's own flush. acks=0 waits for nothing and has no response.
 """
@@ -28,31 +28,39 @@ TIMEOUT_MAX_S = 3600.0
 
 
 class Outcome(Struct):
-    """One partition of the request: its result and what that waits for, or the error. It keeps no bytes of the request."""
+    """The state of one partition's batch in a Produce request: its offsets and the wait for its durability, or its error.
+
+    It keeps no bytes of the request.
+    """
 
     tp: TopicPartition
-    topic: tuple[str | None, UUID]  # as the request names it
+    topic: tuple[str | None, UUID]  # the name and the id in the request; the name is None if the request uses ids
     is_pipelined: bool  # the batch directly follows one of the same connection that is not acknowledged
-    successor: Successor | None
-    produced: ProducedPartition | None = None
+    successor: Successor | None  # identifies the batch to `Unacknowledged.on_settled`
+    produced: ProducedPartition | None = None  # set by the append; sent only if `error` stays None
     error: ClusterError | None = None
-    stored: asyncio.Future[None] | None = None
+    stored: asyncio.Future[None] | None = None  # completes when the batch is as durable as `acks` requires; None: no wait
 
 
 class Answer:
-    """Lives until one response is ready. It does not keep the request: many may wait here, and each frame may be large."""
+    """The pending response to one Produce request, which waits until the batches are as durable as `acks` requires.
+
+    It does not keep the request, because many responses may wait and each request may be large.
+    """
 
     __slots__ = ("_acks", "_client", "_services", "_timeout_ms", "outcomes", "verdicts")
 
     def __init__(self, services: RecordServices, client: Client, *, acks: int, timeout_ms: int) -> None:
         self._services, self._client, self._acks, self._timeout_ms = services, client, acks, timeout_ms
         self.outcomes: list[Outcome] = []
-        self.verdicts: list[
-            Verdict
-        ] = []  # each is resolved when a coordinator has responded, and its batch is appended or refused
+        # Verifications of transactions. Each completes when the coordinator has responded, and its batch is appended or refused.
+        self.verdicts: list[Verdict] = []
 
     def give(self) -> ProduceResponse | Awaitable[ProduceResponse | None] | None:
-        """The response, at once if nothing has to be waited for. Raises BadRequest if a batch with acks=0 was refused."""
+        """Return the Produce response if it is ready, otherwise an awaitable of it. With acks=0 the response is None.
+
+        Raises BadRequest if a batch with acks=0 was refused.
+        """
         if self.verdicts or len(self.outcomes) > STRUCTS_AT_ONCE_MAX:
             return self.later()
         for outcome in self.outcomes:
@@ -61,6 +69,7 @@ class Answer:
         return self._response() if self._settle() else None
 
     async def later(self) -> ProduceResponse | None:
+        """Wait until all batches are verified and durable, or have failed, and return the response (None with acks=0)."""
         try:
             if self.verdicts:
                 await asyncio.wait(self.verdicts)
@@ -77,7 +86,7 @@ class Answer:
         )
 
     def abandon(self) -> None:
-        """The client is gone, and could not learn that a batch was stored."""
+        """Cancel all waits of the request, because its response will not be sent, for example if the client has disconnected."""
         for verdict in self.verdicts:
             verdict.cancel()
         for outcome in self.outcomes:
@@ -87,6 +96,7 @@ class Answer:
     # --- waiting
 
     async def _stored(self) -> None:
+        """Wait until each appended batch is durable or the request times out, and record failures in the outcomes."""
         # Include finished waits: one may have failed during the verification.
         waits = [(outcome, outcome.stored) for outcome in self.outcomes if outcome.stored is not None]
         if not waits:
@@ -109,6 +119,7 @@ class Answer:
                     outcome.error = outcome.error or error
 
     def _expire(self) -> None:
+        """Fail each batch that is still waiting for its acknowledgment with REQUEST_TIMED_OUT."""
         for outcome in self.outcomes:
             if outcome.stored is not None and not outcome.stored.done():
                 reason = f"{outcome.tp}: stored here, but not acknowledged by all in sync within {self._timeout_ms} ms"
@@ -117,7 +128,11 @@ class Answer:
     # --- responding
 
     def _settle(self) -> bool:
-        """Note what the client is about to learn. False if it expects no response."""
+        """Count refused records, stop tracking the batches whose result is final, and return whether the client expects a
+        response.
+
+        Raises BadRequest if a batch with acks=0 was refused.
+        """
         for outcome in self.outcomes:
             error = outcome.error
             if isinstance(error, RecordsRefused) and error.record_errors:
@@ -131,7 +146,7 @@ class Answer:
         return self._acks != NONE
 
     def _response(self) -> ProduceResponse:
-        """It may run in a thread."""
+        """Build the Produce response from the outcomes of all partitions. Safe to call from a worker thread."""
         topics: dict[tuple[str | None, UUID], list[ProducedPartition]] = {}
         hints = []
         for outcome in self.outcomes:
@@ -146,7 +161,8 @@ class Answer:
         )
 
     def _refusal(self, tp: TopicPartition, error: ClusterError) -> ProducedPartition:
-        # A node never names itself. If librdkafka is sent away and back by two responses in a row, it stays at the wrong node.
+        """Return the response entry for a partition whose batch failed, with a leader hint if another node leads."""
+        # Never hint at this node: if two responses in a row redirect librdkafka away and back, it stays at the wrong node.
         hint = leader_hint(self._services.image, tp, error.code)
         return ProducedPartition(
             tp.partition,

@@ -1,4 +1,4 @@
-"""The entities of quotas, as Kafka's requests and responses name them: pairs of a type and a name, where null means "each"."""
+"""Converts quota entities from and to Kafka's form: pairs of a type and a name, where a null name means the default entity."""
 
 from collections.abc import Iterable
 
@@ -10,7 +10,10 @@ FIELDS = {"user": "user", "client-id": "client_id", "ip": "ip"}  # type -> the f
 
 
 def entity_of(parts: Iterable[requests.AlterClientQuotasEntryEntity]) -> QuotaEntity:
-    """Raises INVALID_REQUEST."""
+    """Convert the (type, name) pairs of a request to a quota entity.
+
+    Raises INVALID_REQUEST for an unknown or repeated type, and for an empty name.
+    """
     found: dict[str, str] = {}
     for part in parts:
         field = FIELDS.get(part.entity_type)
@@ -25,5 +28,6 @@ def entity_of(parts: Iterable[requests.AlterClientQuotasEntryEntity]) -> QuotaEn
 
 
 def parts_of(entity: QuotaEntity) -> list[responses.AlterClientQuotasEntryEntity]:
+    """Convert a quota entity to the (type, name) pairs of a response."""
     names = {kind: getattr(entity, field) for kind, field in FIELDS.items()}
     return [{"entity_type": kind, "entity_name": name or None} for kind, name in names.items() if name is not None]

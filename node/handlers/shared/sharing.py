@@ -1,4 +1,4 @@
-"""What ShareFetch and ShareAcknowledge have in common: partitions by id, acknowledgments, and the wait until they are stored."""
+"""Common code of ShareFetch and ShareAcknowledge: finding partitions by id, applying acknowledgments, building responses."""
 
 from collections.abc import Iterable, Mapping
 from typing import Any
@@ -28,13 +28,16 @@ NO_HINT = {"leader_id": -1, "leader_epoch": -1}
 
 
 def led_partition(services: ShareServices, call: ShareCall, place: TopicIdPartition) -> Partition:
-    """Raises ClusterError unless this node leads the partition, and the client may read it."""
+    """Return the local partition for a topic id and index. Raises ClusterError unless this node leads it and the client may read
+    it.
+    """
     partition = services.replicas.get(TopicPartition(_readable_topic(services, call, place), place[1]), services.image)
     partition.status.check_leads(-1)
     return partition
 
 
 def _readable_topic(services: ShareServices, call: ShareCall, place: TopicIdPartition) -> str:
+    """Return the name of a partition's topic. Raises ClusterError if the topic id is unknown or the client may not read it."""
     image, authorizer = services.image, services.authorizer
     if (topic := image.topic_names.get(place[0])) is None:
         raise ClusterError(ErrorCode.unknown_topic_id, f"there is no topic with id {place[0]}")
@@ -44,7 +47,11 @@ def _readable_topic(services: ShareServices, call: ShareCall, place: TopicIdPart
 
 
 def acknowledge(services: ShareServices, call: ShareCall, session: ShareSession, *, is_fetch: bool) -> Outcomes:
-    """Apply the acknowledgments of each partition that has any. ShareFetch also names partitions without, to read them."""
+    """Apply the acknowledgments in a request, and return for each partition an error or a future of their being stored.
+
+    A partition without acknowledgments is skipped in a ShareFetch, which names it to read it. In a ShareAcknowledge it gets an
+    error if this node does not lead it or the client may not read it.
+    """
     outcomes: Outcomes = {}
     for place, batches in batches_in(call).items():
         try:
@@ -58,6 +65,7 @@ def acknowledge(services: ShareServices, call: ShareCall, session: ShareSession,
 
 
 def batches_in(call: ShareCall) -> dict[TopicIdPartition, list[AcknowledgmentBatch]]:
+    """Return the acknowledgment batches of a request, grouped by partition."""
     batches: dict[TopicIdPartition, list[AcknowledgmentBatch]] = {}
     for topic in call.message.topics:
         for item in topic.partitions:
@@ -68,13 +76,18 @@ def batches_in(call: ShareCall) -> dict[TopicIdPartition, list[AcknowledgmentBat
 def _acknowledge(
     services: ShareServices, call: ShareCall, session: ShareSession, place: TopicIdPartition, batches: list[AcknowledgmentBatch]
 ) -> Stored:
+    """Apply a member's acknowledgments for one partition, and return a future that completes when they are stored.
+
+    If the group keeps locks across leader changes and the share partition is not loaded here, they take the indirect path
+    (`shares.indirect`). Raises ClusterError.
+    """
     shares, share = services.shares, services.shares.find(session.group_id, place)
     is_absent = share is None or share.deliveries is None
     if is_absent and services.image.level >= QUEUES and shares.config_of(session.group_id).keeps_locks:
         _readable_topic(services, call, place)
         acknowledgments = acknowledgments_in(batches, may_renew=call.message.is_renew_ack)
         stored = shares.indirect.acknowledge(session.group_id, session.member_id, place, acknowledgments)
-        session.used.pop(place, None)  # the end of the session must not overtake them
+        session.used.pop(place, None)  # closing the session must not release the locks before these are applied
     else:
         partition = led_partition(services, call, place)
         acknowledgments = acknowledgments_in(batches, may_renew=call.message.is_renew_ack)
@@ -90,13 +103,18 @@ def _acknowledge(
 
 
 async def all_stored(outcomes: Iterable[Stored | ClusterError]) -> None:
-    """A share partition ends each wait in time. Other requests share its futures, so they must not be cancelled."""
+    """Wait until the share state of each partition is stored, or has failed.
+
+    No timeout is needed, because a share partition limits each wait. The futures are shielded from cancellation, because other
+    requests share them.
+    """
     for outcome in outcomes:
         if not isinstance(outcome, ClusterError) and not outcome.done():
             await shielded(outcome)
 
 
 def error_of(outcome: Stored | ClusterError) -> ClusterError | None:
+    """Return the error of a partition's finished acknowledgment, or None if it was stored."""
     return outcome if isinstance(outcome, ClusterError) else outcome.result()
 
 
@@ -107,7 +125,10 @@ def response_of(
     partitions: Mapping[TopicIdPartition, Fields],
     errors: Mapping[TopicIdPartition, ClusterError],
 ) -> Fields:
-    """Partitions whose error sends the client to another node get their leader (KIP-951)."""
+    """Build a ShareFetch or ShareAcknowledge response from the fields of each partition.
+
+    A partition whose error sends the client to another node gets a leader hint (KIP-951).
+    """
     image, topics, hints = services.image, dict[UUID, list[Fields]](), []
     for place, fields in partitions.items():
         if (error := errors.get(place)) is not None:
@@ -125,4 +146,5 @@ def response_of(
 
 
 def refused(error: ClusterError) -> Fields:
+    """Return the error code and message as fields of a response."""
     return {"error_code": error.code, "error_message": error.message}

@@ -1,4 +1,4 @@
-"""What a push subscription needs beyond the permissions for the settings of its group."""
+"""Authorizes changes and descriptions of push subscriptions, beyond the permissions for the settings of their groups."""
 
 from quorumlog.metadata.configs.setting import ConfigDescription
 from quorumlog.metadata.configs.subscription import (
@@ -24,13 +24,14 @@ from .freshness import check_fresh
 
 
 def authorized_subscription(services: Basics, client: Client, resource: ResourceChanges) -> ResourceChanges:
-    """The changes for the controller, with the owner. Raises ClusterError.
+    """Authorize changes to a push subscription, and return them with its owner set or deleted where needed.
 
-    A gateway reads with its own permissions, so the client must be able to read the same itself.
+    A gateway reads with its own permissions, so the client must itself be allowed to read the group and the topic. Raises
+    ClusterError.
     """
     authorizer, name = services.authorizer, resource.name
     given = {one.key: None if one.operation is ConfigOperation.DELETE else (one.value or "").strip() for one in resource.changes}
-    if TOPIC in given and given[TOPIC] is None:  # the controller accepts this only if the whole subscription goes
+    if TOPIC in given and given[TOPIC] is None:  # the controller accepts this only if the subscription is deleted
         return resource if OWNER in given else _with(resource, ConfigChange(OWNER, ConfigOperation.DELETE, None))
     if topic := given.get(TOPIC):
         authorizer.require(client, Operation.READ, ResourceType.GROUP, name)
@@ -49,18 +50,22 @@ def authorized_subscription(services: Basics, client: Client, resource: Resource
 
 
 def _with(resource: ResourceChanges, change: ConfigChange) -> ResourceChanges:
+    """Return a copy of a resource's changes with one more change appended."""
     return ResourceChanges(resource.kind, resource.name, (*resource.changes, change), replaces=resource.replaces)
 
 
 def describe_subscription(
     services: Basics, client: Client, resource: requests.DescribeConfigsResource
 ) -> list[ConfigDescription]:
-    """The secrets are shown only if they are requested by name, to a client that could replace them. Raises ClusterError."""
+    """Return the settings of a push subscription, or an empty list if it does not exist.
+
+    The secrets are shown only if they are requested by name, and only to a client that could replace them. Raises ClusterError.
+    """
     name, names = resource.resource_name, resource.configuration_keys or None
     if shows_secrets := SECRET in (names or ()):
         services.authorizer.require(client, Operation.ALTER_CONFIGS, ResourceType.GROUP, name)
         services.authorizer.require(client, Operation.READ, ResourceType.GROUP, name)
-        check_fresh(services)  # a gateway takes the response as the confirmation that it may go on
+        check_fresh(services)  # a gateway takes the response as confirmation that it may continue to push
         if AUTHORIZATION in services.image.subscription_configs.get(name, ()) and AUTHORIZATION not in (names or ()):
             # An older gateway would push without the header, until each record has used up its attempts.
             raise ClusterError(ErrorCode.invalid_request, f"subscription {name!r} has {AUTHORIZATION}: upgrade this program")

@@ -1,4 +1,7 @@
-"""The settings of a tenant, for its own users and for those who may describe the settings of the cluster."""
+"""Authorizes access to the settings of tenants.
+
+A tenant's own users can read them, and so can clients that may describe the settings of the cluster.
+"""
 
 from collections.abc import Sequence
 
@@ -12,7 +15,7 @@ from ...kafka.services import Basics
 
 
 def check_may_manage_tenants(services: Basics, client: Client) -> None:
-    """Raises POLICY_VIOLATION if the first tenant would lock its creator out."""
+    """Raise POLICY_VIOLATION if the client would lose its cluster permissions once a tenant exists."""
     if not services.authorizer.may_manage_tenants(client):
         raise ClusterError(
             ErrorCode.policy_violation,
@@ -22,7 +25,11 @@ def check_may_manage_tenants(services: Basics, client: Client) -> None:
 
 
 def tenant_entries(services: Basics, client: Client, name: str, names: Sequence[str] | None) -> list[ConfigDescription]:
-    """Raises CLUSTER_AUTHORIZATION_FAILED, whether the tenant exists or not."""
+    """Return the settings of a tenant, or only those in `names`.
+
+    Raises CLUSTER_AUTHORIZATION_FAILED, whether the tenant exists or not, unless the client belongs to the tenant or may describe
+    the settings of the cluster.
+    """
     own = services.authorizer.tenant_of(client)
     if own is None or name not in ("", own.name):
         services.authorizer.require(client, Operation.DESCRIBE_CONFIGS, ResourceType.CLUSTER)

@@ -1,4 +1,4 @@
-"""What the handlers of delegation tokens have in common."""
+"""Common functions of the delegation token APIs."""
 
 from quorumlog.metadata.requests import Request
 from quorumlog.security.client import Client
@@ -13,7 +13,10 @@ TIMEOUT_S = 10.0
 
 
 def require_tokens(services: ControllerServices, client: Client) -> str:
-    """The secret of the tokens. Raises the ClusterError for a client that cannot use tokens, or if the cluster has none."""
+    """Check that the client may use the delegation token APIs, and return the secret from which tokens' HMACs are derived.
+
+    Raises ClusterError if the client has not authenticated, has authenticated with a token, or if no secret is configured.
+    """
     protocol = next((one.protocol for one in services.config.listeners if one.name == client.listener), None)
     if protocol in (None, SecurityProtocol.PLAINTEXT) or client.token_id is not None or client.principal == ANONYMOUS:
         raise ClusterError(
@@ -26,17 +29,21 @@ def require_tokens(services: ControllerServices, client: Client) -> str:
 
 
 def lifetimes(services: ControllerServices) -> TokenLifetimes:
+    """Return the configured maximum lifetime and renewal period of delegation tokens."""
     config = services.config
     return TokenLifetimes(whole=config.delegation_token_max_lifetime_ms, renewal=config.delegation_token_expiry_time_ms)
 
 
 def type_and_name(principal: str) -> tuple[str, str]:
-    """The two fields that Kafka has for a principal."""
+    """Split a principal such as "User:alice" into its type and its name."""
     kind, _, name = principal.partition(":")
     return kind, name
 
 
 async def change(services: ControllerServices, request: Request) -> None:
-    """Return when each node knows the change: the client may use another one next. Raises ClusterError."""
+    """Submit a change of tokens to the controller, and wait for the other nodes to apply it.
+
+    The client may use the token at any node next. Raises ClusterError.
+    """
     await services.controller.request(request, timeout_s=TIMEOUT_S)
     await services.spread.reached_all()

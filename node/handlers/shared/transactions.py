@@ -7,7 +7,7 @@ from quorumlog.wire import requests
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import TopicPartition
 
-FENCED_VERSION = 2  # of AddPartitionsToTxn, AddOffsetsToTxn and EndTxn: clients know PRODUCER_FENCED
+FENCED_VERSION = 2  # the first version of AddPartitionsToTxn, AddOffsetsToTxn and EndTxn with PRODUCER_FENCED
 
 
 Topics = Iterable[requests.AddPartitionsToTxnTransactionTopic | requests.AddPartitionsToTxnV3AndBelowTopic]
@@ -20,19 +20,21 @@ def producer_of(
     | requests.EndTxn
     | requests.WriteTxnMarkersMarker,
 ) -> Producer:
+    """Return the producer id and epoch that a transactional request names."""
     return Producer(message.producer_id, message.producer_epoch)
 
 
 def code_for(code: ErrorCode, *, knows_fenced: bool) -> ErrorCode:
-    """The code that the client's version understands."""
+    """Return an error code that the client understands: INVALID_PRODUCER_EPOCH replaces PRODUCER_FENCED for old versions."""
     return ErrorCode.invalid_producer_epoch if code is ErrorCode.producer_fenced and not knows_fenced else code
 
 
 def places_of(topics: Topics) -> list[TopicPartition]:
-    """Each partition of the request once, in its order."""
+    """Return the distinct partitions of an AddPartitionsToTxn request, in their order."""
     return list(dict.fromkeys(TopicPartition(topic.name, index) for topic in topics for index in topic.partitions))
 
 
 def check_transactional_id(transactional_id: str) -> None:
+    """Raise INVALID_REQUEST if the transactional id is empty."""
     if not transactional_id:
         raise ClusterError(ErrorCode.invalid_request, "the transactional id is empty")

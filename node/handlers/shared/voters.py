@@ -1,4 +1,4 @@
-"""What the two changes of the quorum's voters have in common."""
+"""Common functions of AddRaftVoter, RemoveRaftVoter and UpdateRaftVoter."""
 
 from quorumlog.metadata.levels import ADDRESSES
 from quorumlog.raft.ports import UpdateVoter, VoterChange
@@ -15,14 +15,14 @@ VoterRequest = requests.AddRaftVoter | requests.RemoveRaftVoter | requests.Updat
 
 
 def storage_of(message: VoterRequest) -> str:
-    """The storage id that the node must have. Empty if the client does not care."""
+    """Return the storage id that the request requires the voter to have, or an empty string if any will do."""
     return "" if message.voter_directory_id == NO_TOPIC_ID else str(message.voter_directory_id)
 
 
 async def change_voters(
     services: ControllerServices, message: VoterRequest, change: VoterChange, *, timeout_ms: int
 ) -> responses.AddRaftVoter:
-    """The response to a removal has the same fields."""
+    """Add, remove or update a voter of the metadata quorum, and return the error code and message for the response."""
     cluster_id = services.config.cluster_id
     if message.cluster_id not in (None, cluster_id):
         sentence = f"this is cluster {cluster_id!r}, not {message.cluster_id!r}"
