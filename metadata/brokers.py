@@ -40,12 +40,12 @@ def register(draft: Draft, sessions: Sessions, request: RegisterBroker, now: flo
     """
     if request.node_id < 0:
         raise ClusterError(ErrorCode.invalid_request, f"node id {request.node_id}; the least is 0")
-    held = draft.image.brokers.get(request.node_id)
-    has_its_disk = held is not None and held.storage_id == request.storage_id
+    old = draft.image.brokers.get(request.node_id)
+    has_its_disk = old is not None and old.storage_id == request.storage_id
     if not has_its_disk and sessions.is_alive(request.node_id, now):
         raise ClusterError(
             ErrorCode.duplicate_broker_registration,
-            f"node id {request.node_id} belongs to a live broker with another disk (storage id {held and held.storage_id}, "
+            f"node id {request.node_id} belongs to a live broker with another disk (storage id {old and old.storage_id}, "
             f"not {request.storage_id})",
         )
     levels = sessions.note_levels(request.node_id, request.levels)
@@ -55,14 +55,14 @@ def register(draft: Draft, sessions: Sessions, request: RegisterBroker, now: flo
             f"the cluster has level {draft.image.level} of {FEATURE}, and node {request.node_id} supports {levels}: "
             "start another version of quorumlog there",
         )
-    if held is not None and (held.incarnation_id, held.storage_id) == (request.incarnation_id, request.storage_id):
-        if request.host != held.host and draft.image.level >= HOSTS:  # it registers again when the level has changed
-            _change(draft, held, fenced=held.fenced, in_shutdown=held.in_shutdown, host=request.host)
-        return RegisterBrokerReply(held.broker_epoch)
+    if old is not None and (old.incarnation_id, old.storage_id) == (request.incarnation_id, request.storage_id):
+        if request.host != old.host and draft.image.level >= HOSTS:  # it registers again when the level has changed
+            _change(draft, old, fenced=old.fenced, in_shutdown=old.in_shutdown, host=request.host)
+        return RegisterBrokerReply(old.broker_epoch)
     sessions.end(request.node_id)
     if draft.image.next_broker_epoch == FIRST_BROKER_EPOCH and min(SUPPORTED.most, levels.most) > draft.image.level:
         draft.add(LevelRecord(min(SUPPORTED.most, levels.most)))  # a new cluster uses the newest formats
-    _write_down_min_isr(draft)
+    _record_default_min_isr(draft)
     # Same disk, new incarnation: the storage lock proves that the old process is gone, and its flushed records are there.
     # Any other disk, including that of an unknown broker, may lack all records that its replicas have acknowledged.
     return _replace_process(draft, sessions, request, elections.release if has_its_disk else elections.release_disk)
@@ -76,14 +76,15 @@ def _replace_process(
     If `release` needs several decisions, the reply is NOT_YET and the broker repeats its request. The registration is logged only
     with the last part, because a node that sees its registration takes the roles that the image gives it.
     """
-    epoch, whole = draft.image.next_broker_epoch, Draft(draft.image, draft.config)
-    whole.add(_registration(request, epoch, host=request.host if draft.image.level >= HOSTS else None))
-    release(whole, request.node_id)
-    if whole.is_partial:
+    epoch = draft.image.next_broker_epoch
+    trial = Draft(draft.image, draft.config)
+    trial.add(_registration(request, epoch, host=request.host if draft.image.level >= HOSTS else None))
+    release(trial, request.node_id)
+    if trial.is_partial:
         fence(draft, sessions, request.node_id)
         release(draft, request.node_id)
         return RegisterBrokerReply(NOT_YET)
-    draft.add_all(whole.records)
+    draft.add_all(trial.records)
     return RegisterBrokerReply(epoch)
 
 
@@ -103,7 +104,7 @@ def _registration(request: RegisterBroker, epoch: BrokerEpoch, host: str | None)
     )
 
 
-def _write_down_min_isr(draft: Draft) -> None:
+def _record_default_min_isr(draft: Draft) -> None:
     """Record this controller's static `min.insync.replicas` as the cluster's default, unless there is one already.
 
     The controller and the leaders must agree on the value, even if the nodes' static configurations differ (KIP-966). So it is
@@ -170,12 +171,13 @@ def unregister(draft: Draft, sessions: Sessions, request: UnregisterBroker) -> D
 
 def update_level(draft: Draft, sessions: Sessions, request: UpdateLevel) -> Done:
     """Raise or lower the cluster's format level. Raises INVALID_UPDATE_VERSION, as Kafka does (KIP-778)."""
-    held, wanted = draft.image.level, request.level
+    current = draft.image.level
+    wanted = request.level
     if (reason := _why_not(draft, sessions, request)) is not None:
-        raise ClusterError(ErrorCode.invalid_update_version, f"{FEATURE} stays at level {held}: {reason}")
-    if wanted != held and not request.validate_only:
-        for name, given in sorted(draft.image.subscription_configs.items()) if wanted < SUBSCRIPTION_ADDITIONS.level else ():
-            dropped = (key for key in DROPPED_SUBSCRIPTION_SETTINGS if key in given)
+        raise ClusterError(ErrorCode.invalid_update_version, f"{FEATURE} stays at level {current}: {reason}")
+    if wanted != current and not request.validate_only:
+        for name, settings in sorted(draft.image.subscription_configs.items()) if wanted < SUBSCRIPTION_ADDITIONS.level else ():
+            dropped = (key for key in DROPPED_SUBSCRIPTION_SETTINGS if key in settings)
             draft.add_all([ConfigRecord(ResourceKind.SUBSCRIPTION, name, key, None) for key in dropped])
         draft.add(LevelRecord(wanted))
     return Done()
@@ -183,13 +185,14 @@ def update_level(draft: Draft, sessions: Sessions, request: UpdateLevel) -> Done
 
 def _why_not(draft: Draft, sessions: Sessions, request: UpdateLevel) -> str | None:
     """Return the reason to refuse the requested change of the cluster's level, or None if it is allowed."""
-    held, wanted = draft.image.level, request.level
+    current = draft.image.level
+    wanted = request.level
     is_upgrade = request.direction is Direction.UPGRADE
     if wanted not in SUPPORTED:
         return f"the active controller supports {SUPPORTED}, not {wanted}"
-    if wanted < held and is_upgrade:
+    if wanted < current and is_upgrade:
         return f"to go back to {wanted} is a downgrade, which the request must name"
-    if wanted > held and not is_upgrade:
+    if wanted > current and not is_upgrade:
         return f"{wanted} is no downgrade"
     hosts = [node_id for node_id, broker in sorted(draft.image.brokers.items()) if broker.host is not None]
     if request.direction is Direction.SAFE_DOWNGRADE and wanted < HOSTS and hosts:
@@ -199,13 +202,13 @@ def _why_not(draft: Draft, sessions: Sessions, request: UpdateLevel) -> str | No
     if request.direction is Direction.SAFE_DOWNGRADE and wanted < DISASTER_RECOVERY and (moved := sorted(draft.image.lineages)):
         loss = f"clients could not continue the positions that they stored before {some_of(moved)} moved here"
         return f"level {wanted} has no lineages, so {loss}. Choose an unsafe downgrade"
-    owned = sorted(name for name, given in draft.image.subscription_configs.items() if OWNER in given)
+    owned = sorted(name for name, settings in draft.image.subscription_configs.items() if OWNER in settings)
     if request.direction is Direction.SAFE_DOWNGRADE and wanted < SUBSCRIPTION_ADDITIONS.level and owned:
         loss = f"the subscriptions {some_of(owned)} would push even if their owners may not read"
         return f"level {wanted} has no owners, so {loss}. Choose an unsafe downgrade"
     for node_id, broker in sorted(draft.image.brokers.items()):
         levels = sessions.levels.get(node_id)
-        if levels is None or (wanted != held and broker.fenced):
+        if levels is None or (wanted != current and broker.fenced):
             # It may return with the old version, which could not read an upgrade, nor start if it has missed a downgrade.
             return f"node {node_id} is down, or has not reported yet. Start it, or unregister it if it will not return"
         if wanted not in levels:

@@ -134,24 +134,26 @@ class Controller:
         self._probations.end_expired(draft, now)
         if now >= self._exclude_at:
             self._probations.exclude(draft)
-            self._exclude_at = now + self._pause(True if excluded_nodes(draft.image) else None)
+            self._exclude_at = now + self._search_pause_s(True if excluded_nodes(draft.image) else None)
         if now >= self._rebalance_at:
-            more = elections.move_to_preferred(draft, self._config.leader_moves_max)
-            if not more:
+            has_more = elections.move_to_preferred(draft, self._config.leader_moves_max)
+            if not has_more:
                 self._balancer.spread_leaders(draft)
-            self._rebalance_at = now + (self._config.leader_moves_pause_s if more else self._config.leader_rebalance_interval_s)
+            self._rebalance_at = now + (
+                self._config.leader_moves_pause_s if has_more else self._config.leader_rebalance_interval_s
+            )
         if now >= self._evacuate_at:
             self._evacuate_at = now + self._evacuate(draft)
         if now >= self._balance_at:
-            self._balance_at = now + self._pause(self._balancer.continue_round(draft))
+            self._balance_at = now + self._search_pause_s(self._balancer.continue_round(draft))
         return self._take(draft, Done())
 
     def _evacuate(self, draft: Draft) -> float:
         """Start moves away from decommissioned nodes, and return the seconds until the next search for such moves."""
         is_busy = evacuation.evacuate(draft, self._config.evacuation_moves_max)
-        return self._pause(is_busy if decommissioned_nodes(draft.image) else None)
+        return self._search_pause_s(is_busy if decommissioned_nodes(draft.image) else None)
 
-    def _pause(self, is_busy: bool | None) -> float:
+    def _search_pause_s(self, is_busy: bool | None) -> float:
         """Return the seconds to wait before the next search for replicas to move or to exclude from ISRs.
 
         The wait is short if `is_busy` is True, long if it is False, and endless if it is None (nothing to search for).

@@ -55,8 +55,8 @@ class MessageForm:
         self._kind = kind
         self._fields = tuple(_field_form(name, hint, descriptors[name]) for name, hint in hints.items())
         self._if_absent = [field.if_absent for field in self._fields]
-        self._required = [place for place, field in enumerate(self._fields) if field.if_absent is REQUIRED]
-        self._decoders = {descriptors[field.name]: (place, field.form.decode) for place, field in enumerate(self._fields)}
+        self._required = [position for position, field in enumerate(self._fields) if field.if_absent is REQUIRED]
+        self._decoders = {descriptors[field.name]: (position, field.form.decode) for position, field in enumerate(self._fields)}
 
     def to_fields(self, value: Any) -> dict[str, Any]:
         """Convert a dataclass instance to a dictionary of Protobuf fields.
@@ -64,20 +64,20 @@ class MessageForm:
         The constructor of the outer message accepts a dictionary, whereas it would copy a message.
         """
         return {
-            field.name: held if field.form.encode is _same else field.form.encode(held)
+            field.name: field_value if field.form.encode is _same else field.form.encode(field_value)
             for field in self._fields
-            if (held := getattr(value, field.name)) is not field.if_absent and held is not None
+            if (field_value := getattr(value, field.name)) is not field.if_absent and field_value is not None
         }
 
     def from_message(self, message: Message) -> Any:
         """Convert a Protobuf message to the dataclass. Raises ValueError for a missing field or an invalid value."""
         values = self._if_absent.copy()
-        for descriptor, held in message.ListFields():
-            place, decode = self._decoders[descriptor]
-            values[place] = held if decode is _same else decode(held)
-        for place in self._required:
-            if values[place] is REQUIRED:
-                raise ValueError(f"{message.DESCRIPTOR.name} lacks {self._fields[place].name}")
+        for descriptor, field_value in message.ListFields():
+            position, decode = self._decoders[descriptor]
+            values[position] = field_value if decode is _same else decode(field_value)
+        for position in self._required:
+            if values[position] is REQUIRED:
+                raise ValueError(f"{message.DESCRIPTOR.name} lacks {self._fields[position].name}")
         return self._kind(*values)
 
 
@@ -153,8 +153,10 @@ def _value_form(hint: Any, descriptor: Descriptor) -> ValueForm:
 def _repeated_form(element: Any, descriptor: Descriptor) -> ValueForm:
     if element in SCALARS:
         return ValueForm(_same, lambda values: tuple(values[:]))  # a slice is quicker than protobuf's iterator
-    one = _value_form(element, descriptor)
-    return ValueForm(lambda values: [one.encode(value) for value in values], lambda values: tuple(map(one.decode, values[:])))
+    element_form = _value_form(element, descriptor)
+    return ValueForm(
+        lambda values: [element_form.encode(value) for value in values], lambda values: tuple(map(element_form.decode, values[:]))
+    )
 
 
 def _wrapped_form(element: Any, descriptor: Descriptor) -> ValueForm:

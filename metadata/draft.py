@@ -75,7 +75,8 @@ class Draft:
 
         The item's records are rolled back after an error, or if `keep` is False.
         """
-        image, record_count = self.image, len(self.records)
+        image = self.image
+        record_count = len(self.records)
         result: T | ClusterError
         try:
             result = item()
@@ -118,9 +119,9 @@ class Draft:
         Records that are added during the iteration do not affect it.
         """
         topics = self.image.topics
-        for name, held in sorted(topics.items()) if topic is None else [(topic, topics[topic])]:
-            for number in sorted(held.partitions):
-                yield name, held.partitions[number]
+        for name, listed_topic in sorted(topics.items()) if topic is None else [(topic, topics[topic])]:
+            for number in sorted(listed_topic.partitions):
+                yield name, listed_topic.partitions[number]
 
     def partitions_on(self, node_id: NodeId) -> Iterator[tuple[str, PartitionState]]:
         """Iterate over the topic name and state of each partition that has a replica on this node."""

@@ -35,8 +35,8 @@ from .records import PartitionChange
 from .requests import ElectionResult, ElectLeaders, ElectLeadersReply, TopicPartitions
 from .torn_tails import has_torn_tail, judged, resolved
 
-_OF_ONE_PARTITION = ("topic_id", "partition", "leader_epoch", "partition_epoch")
-_CASE = attrgetter(*(field.name for field in fields(PartitionState) if field.name not in _OF_ONE_PARTITION))
+_IDENTITY_AND_EPOCHS = ("topic_id", "partition", "leader_epoch", "partition_epoch")
+_CASE = attrgetter(*(field.name for field in fields(PartitionState) if field.name not in _IDENTITY_AND_EPOCHS))
 
 Partitions = Iterable[tuple[str, PartitionState]]
 Step = Callable[[str, PartitionState], PartitionState]
@@ -80,13 +80,13 @@ def elected(state: PartitionState, candidates: tuple[int, ...], min_isr: int, *,
 
     A replica with a torn tail is elected only uncleanly, but before replicas that are known to lack records.
     """
-    sure = [candidate for candidate in candidates if not has_torn_tail(state, candidate)]
-    if state.leader in state.isr and state.leader in sure:
+    intact = [candidate for candidate in candidates if not has_torn_tail(state, candidate)]
+    if state.leader in state.isr and state.leader in intact:
         return state
-    for candidate in sure:
+    for candidate in intact:
         if candidate in state.isr:
             return replace(state, leader=candidate)
-    for candidate in sure:
+    for candidate in intact:
         if candidate in state.elr:
             return replace(with_isr(state, {candidate}, min_isr), leader=candidate)
     if unclean and candidates:
@@ -111,16 +111,16 @@ def change_between(old: PartitionState, new: PartitionState) -> PartitionChange 
     new = resolved(new)
     if old == new:
         return None
-    led_anew = new.leader != old.leader
+    has_new_leader = new.leader != old.leader
     # A replica that is removed and added again starts empty. A new leader epoch invalidates its earlier acknowledgments.
-    begins_epoch = led_anew or not set(old.replicas) <= set(new.replicas)
+    begins_epoch = has_new_leader or not set(old.replicas) <= set(new.replicas)
     return PartitionChange(
         topic_id=old.topic_id,
         partition=old.partition,
         partition_epoch=old.partition_epoch + 1,
         isr=new.isr if new.isr != old.isr else None,
         elr=new.elr if new.elr != old.elr else None,
-        leader=new.leader if led_anew else None,
+        leader=new.leader if has_new_leader else None,
         leader_epoch=old.leader_epoch + 1 if begins_epoch else None,
         replicas=new.replicas if new.replicas != old.replicas else None,
         adding=new.adding if new.adding != old.adding else None,
@@ -215,14 +215,14 @@ def _candidates(draft: Draft, state: PartitionState, shunned: int | None) -> tup
 
     Drained replicas come last, and only if no other in-sync replica can lead.
     """
-    able = tuple(node for node in state.replicas if node != shunned and draft.may_lead(node))
+    live = tuple(node for node in state.replicas if node != shunned and draft.may_lead(node))
     out_of_service = drained_nodes(draft.image)
-    if out_of_service.isdisjoint(able):
-        return able
-    drained = tuple(node for node in able if node in out_of_service)
-    others = tuple(node for node in able if node not in drained)
-    is_enough = any(node in state.isr and not has_torn_tail(state, node) for node in others)
-    return others if is_enough else (*others, *drained)
+    if out_of_service.isdisjoint(live):
+        return live
+    drained = tuple(node for node in live if node in out_of_service)
+    undrained = tuple(node for node in live if node not in drained)
+    is_enough = any(node in state.isr and not has_torn_tail(state, node) for node in undrained)
+    return undrained if is_enough else (*undrained, *drained)
 
 
 def release(draft: Draft, node_id: NodeId) -> None:
@@ -237,7 +237,8 @@ def without_absent(draft: Draft, topic: str, state: PartitionState) -> Partition
     There are several if a broker fails during the failover of another one. They leave together, so that all of them are eligible
     if any is: the image does not say which of them will return.
     """
-    absent, min_isr = {member for member in state.isr if not draft.may_lead(member)}, draft.min_isr(topic, state)
+    absent = {member for member in state.isr if not draft.may_lead(member)}
+    min_isr = draft.min_isr(topic, state)
     if len(absent) > 1:
         return with_isr(state, set(state.isr) - absent, min_isr)
     return without(state, absent.pop(), min_isr) if absent else state
@@ -319,7 +320,7 @@ def _requested(draft: Draft, partitions: tuple[TopicPartitions, ...] | None) -> 
     """Return the topic name and number of each requested partition. None means all partitions."""
     if partitions is None:
         return [(topic, state.partition) for topic, state in draft.partitions()]
-    return [(one.topic, partition) for one in partitions for partition in one.partitions]
+    return [(requested.topic, partition) for requested in partitions for partition in requested.partitions]
 
 
 def _elect(draft: Draft, topic: str, partition: int, preferred: bool) -> None:
@@ -333,7 +334,8 @@ def _elect(draft: Draft, topic: str, partition: int, preferred: bool) -> None:
 
 
 def _elect_preferred(draft: Draft, topic: str, state: PartitionState) -> None:
-    where, preferred = f"{topic}-{state.partition}", state.replicas[0]
+    where = f"{topic}-{state.partition}"
+    preferred = state.replicas[0]
     if state.leader == preferred:
         raise ClusterError(ErrorCode.election_not_needed, f"{where} is led by its preferred replica {preferred}")
     if not _preferred_can_lead(draft, state):

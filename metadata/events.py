@@ -126,15 +126,15 @@ class History:
 
     def page(self, from_index: int) -> Page:
         """Return one page of events, from the log entries at and after `from_index`."""
-        first = self._entries[0].time_ms if self._entries else 0
+        first_time_ms = self._entries[0].time_ms if self._entries else 0
         events: list[tuple[Entry, Event]] = []
         for entry in self._entries:
             if entry.index >= from_index:
                 if len(events) >= EVENTS_PER_PAGE:
-                    return Page(tuple(events), entry.index, first, is_last=False)
+                    return Page(tuple(events), entry.index, first_time_ms, is_last=False)
                 events += [(entry, event) for event in events_of(entry)]
         next_index = self._entries[-1].index + 1 if self._entries else from_index
-        return Page(tuple(events), max(next_index, from_index), first, is_last=True)
+        return Page(tuple(events), max(next_index, from_index), first_time_ms, is_last=True)
 
 
 def _without_access(image: Image) -> Image:
@@ -150,19 +150,20 @@ def _size(entry: Entry) -> int:
 def events_of(entry: Entry) -> Iterator[Event]:
     """Yield the events that describe what one entry of the metadata log changed."""
     if isinstance(entry.content, Voters):
-        yield from _of_voters(entry.content)
+        yield from _voter_events(entry.content)
         return
-    image, records = entry.before, entry.content
+    image = entry.before
+    records = entry.content
     restarted = {record.node_id for record in records if isinstance(record, BrokerRecord)}
     for record in islice(records, RECORDS_PER_ENTRY_MAX):
         before, image = image, replay(image, record)
-        yield from _of_record(record, before, image, restarted)
+        yield from _record_events(record, before, image, restarted)
     if len(records) > RECORDS_PER_ENTRY_MAX:
         rest = Counter(type(record) is PartitionChange for record in records[RECORDS_PER_ENTRY_MAX:])
         yield Event("leader" if rest[True] else "topic", f"{counted(rest.total(), 'more change')} in the same decision")
 
 
-def _of_voters(voters: Voters) -> Iterator[Event]:
+def _voter_events(voters: Voters) -> Iterator[Event]:
     for node in sorted({*voters.after} - {*voters.before}):
         yield Event("voters", f"node {node} became a voter of the metadata quorum", node=node)
     for node in sorted({*voters.before} - {*voters.after}):
@@ -171,10 +172,10 @@ def _of_voters(voters: Voters) -> Iterator[Event]:
         yield Event("voters", f"voter {node} is reached at {address}", node=node)
 
 
-def _of_record(record: Record, before: Image, image: Image, restarted: set[NodeId]) -> Iterator[Event]:
+def _record_events(record: Record, before: Image, image: Image, restarted: set[NodeId]) -> Iterator[Event]:
     match record:
         case BrokerRecord() | BrokerChange() | UnregisterBroker():
-            yield from _of_node(record, before)
+            yield from _node_events(record, before)
         case ProbationRecord(node_id=node, evidence=evidence):
             yield (
                 Event("node", "on probation", str(evidence), node=node) if evidence else Event("node", "off probation", node=node)
@@ -188,33 +189,34 @@ def _of_record(record: Record, before: Image, image: Image, restarted: set[NodeI
             yield Event("topic", f"created on {replicas}", topic=image.topic_names[state.topic_id], partition=state.partition)
         case PartitionChange(topic_id=topic_id, partition=partition):
             topic = image.topic_names[topic_id]
-            old, new = (one.topics[topic].partitions[partition] for one in (before, image))
-            yield from _of_partition(topic, old, new, _Reasons(image, restarted))
+            old, new = (version.topics[topic].partitions[partition] for version in (before, image))
+            yield from _partition_events(topic, old, new, _Reasons(image, restarted))
         case ConfigRecord():
-            yield from _of_setting(record, before, image)
+            yield from _setting_events(record, before, image)
         case LevelRecord(level=level):
             yield Event("setting", f"level {level} of {FEATURE} after {before.level}")
         case _:
             pass  # NO_EVENTS
 
 
-def _of_node(record: BrokerRecord | BrokerChange | UnregisterBroker, before: Image) -> Iterator[Event]:
-    node, held = record.node_id, before.brokers.get(record.node_id)
+def _node_events(record: BrokerRecord | BrokerChange | UnregisterBroker, before: Image) -> Iterator[Event]:
+    node = record.node_id
+    previous = before.brokers.get(record.node_id)
     if isinstance(record, UnregisterBroker):
         yield Event("node", "removed from the cluster", node=node)
     elif isinstance(record, BrokerRecord):
-        has_new_disk = held is not None and held.storage_id != record.storage_id
-        reason = "with another disk" if has_new_disk else "for the first time" if held is None else "after a restart"
+        has_new_disk = previous is not None and previous.storage_id != record.storage_id
+        reason = "with another disk" if has_new_disk else "for the first time" if previous is None else "after a restart"
         yield Event("node", f"registered at {record.peer.host}:{record.peer.port}", reason, node=node)
-    elif held is not None:
-        if record.in_shutdown and not held.in_shutdown:
+    elif previous is not None:
+        if record.in_shutdown and not previous.in_shutdown:
             yield Event("node", "shuts down", node=node)
-        if record.fenced != held.fenced:
-            reason = "it has stopped" if held.in_shutdown else "its process has ended, or it was silent"
+        if record.fenced != previous.fenced:
+            reason = "it has stopped" if previous.in_shutdown else "its process has ended, or it was silent"
             yield Event("node", "fenced", reason, node=node) if record.fenced else Event("node", "in service", node=node)
 
 
-def _of_setting(record: ConfigRecord, before: Image, image: Image) -> Iterator[Event]:
+def _setting_events(record: ConfigRecord, before: Image, image: Image) -> Iterator[Event]:
     if record.key in NODE_LISTS:
         listed, verb = (
             (decommissioned_nodes, "decommissioned") if record.key == DECOMMISSIONED_NODES else (drained_nodes, "drained")
@@ -224,8 +226,10 @@ def _of_setting(record: ConfigRecord, before: Image, image: Image) -> Iterator[E
         return
     value = "deleted" if record.value is None else f"= {record.value}" if record.key in SHOWN_KEYS else "changed"
     is_topic = record.kind == "topic"
-    of = "" if is_topic else "all nodes: " if record.kind == "broker" and not record.name else f"{record.kind} {record.name}: "
-    yield Event("setting", f"{of}{record.key} {value}", topic=record.name if is_topic else None)
+    prefix = (
+        "" if is_topic else "all nodes: " if record.kind == "broker" and not record.name else f"{record.kind} {record.name}: "
+    )
+    yield Event("setting", f"{prefix}{record.key} {value}", topic=record.name if is_topic else None)
 
 
 # --- partitions
@@ -249,7 +253,7 @@ class _Reasons(Value, frozen=True):
         return f"node {node} is slow" if broker.probation is not None else ""
 
 
-def _of_partition(topic: str, old: PartitionState, new: PartitionState, reasons: _Reasons) -> Iterator[Event]:
+def _partition_events(topic: str, old: PartitionState, new: PartitionState, reasons: _Reasons) -> Iterator[Event]:
     def event(kind: str, what: str, reason: str = "", node: NodeId | None = None) -> Event:
         return Event(kind, what, reason, topic, new.partition, node)
 

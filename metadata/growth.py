@@ -17,7 +17,8 @@ from quorumlog.wire.ids import Offset
 
 from .image import Image
 
-GROWTH, GROWTH_WAIT = "quorumlog.growth", "quorumlog.growth.wait.ms"
+GROWTH = "quorumlog.growth"
+GROWTH_WAIT = "quorumlog.growth.wait.ms"
 WAIT_MS = 30_000
 STEP = r"[1-9][0-9]{0,8}>[1-9][0-9]{0,8}(:[0-9]{1,18}(,[0-9]{1,18})*)?"
 PATTERN = rf"({STEP}(;{STEP})*)?"
@@ -68,8 +69,8 @@ def steps_text(steps: Iterable[Step]) -> str:
 
 def steps_of(image: Image, topic: str) -> tuple[Step, ...]:
     """Return the steps in which a topic has grown in order, oldest first."""
-    own = image.topic_configs.get(topic)
-    return () if own is None else parse_steps(own.get(GROWTH, ""))
+    settings = image.topic_configs.get(topic)
+    return () if settings is None else parse_steps(settings.get(GROWTH, ""))
 
 
 def truncated_steps(steps: Iterable[Step], log_ends: Mapping[int, Offset]) -> tuple[Step, ...]:
@@ -85,7 +86,7 @@ def truncated_steps(steps: Iterable[Step], log_ends: Mapping[int, Offset]) -> tu
 
 def grown_topics(image: Image) -> list[str]:
     """Return the sorted names of the topics that have growth steps."""
-    return sorted(name for name, own in image.topic_configs.items() if own.get(GROWTH))
+    return sorted(name for name, settings in image.topic_configs.items() if settings.get(GROWTH))
 
 
 def waiting_children(steps: Sequence[Step], position: Positions, count: int, *, waits_for_commits: bool = True) -> frozenset[int]:

@@ -84,7 +84,9 @@ class Broker:
         """Return the broker's address for clients of the named listener, or None if it has no such listener."""
         if not self.listeners:
             return self.kafka
-        return next((Endpoint(one.host, one.port) for one in self.listeners if one.name == listener), None)
+        return next(
+            (Endpoint(candidate.host, candidate.port) for candidate in self.listeners if candidate.name == listener), None
+        )
 
 
 @dataclass(frozen=True, slots=True)

@@ -26,8 +26,8 @@ from .tenants import settle_topic
 from .topics import USE_DEFAULT, Partitions, create_topics
 
 REASON_LENGTH_MAX = 500
-_ARRIVING = {name for one in state_kinds(CopyMethod.MIRROR, Outcome.CARRIED, Outcome.INCLUDED) for name in one.stored_in}
-FOLLOWED = tuple(name for name in TOPIC_SETTINGS if name in _ARRIVING)
+_COPIED_NAMES = {name for kind in state_kinds(CopyMethod.MIRROR, Outcome.CARRIED, Outcome.INCLUDED) for name in kind.stored_in}
+FOLLOWED = tuple(name for name in TOPIC_SETTINGS if name in _COPIED_NAMES)
 """The settings that a mirror copies."""
 
 
@@ -54,7 +54,8 @@ def is_followed(image: Image, request: MirrorTopic) -> bool:
 
 def mirror_topic(draft: Draft, request: MirrorTopic, new_uuid: Callable[[], UUID]) -> Done:
     """Create or take over a topic for a mirror, and give it the source's partitions and settings. Raises ClusterError."""
-    name, before = request.name, draft.image
+    name = request.name
+    before = draft.image
     if state_of(draft.image, request.mirror, name) != RUNNING:
         raise _refused(f"mirror {request.mirror} is not running")
     if name in draft.image.topics:
@@ -78,7 +79,8 @@ def mirror_topic(draft: Draft, request: MirrorTopic, new_uuid: Callable[[], UUID
     draft.check_features(before, [name])
     check_topic_config(draft.image, name, draft.config.broker_defaults)
     _follow_partitions(draft, request)
-    topic_id, mirrored = draft.image.topics[name].topic_id, draft.image.mirrored[name]
+    topic_id = draft.image.topics[name].topic_id
+    mirrored = draft.image.mirrored[name]
     added = range(len(before.topics[name].partitions) if name in before.topics else 0, request.partitions)
     if added and draft.image.level >= DISASTER_RECOVERY:
         draft.add(MirroredRecord(topic_id, replace(mirrored, beginning=(*mirrored.beginning, *added))))
@@ -95,9 +97,13 @@ def _lineage(image: Image, request: MirrorTopic) -> tuple[Fork, ...]:
     if image.level < DISASTER_RECOVERY:
         return ()
     source_id = image.mirrored[request.name].source_id
-    own = [one for one in image.lineages.get(request.name, ()) if one.is_restore or one.topic_id not in (source_id, NO_TOPIC_ID)]
+    own_ancestors = [
+        ancestor
+        for ancestor in image.lineages.get(request.name, ())
+        if ancestor.is_restore or ancestor.topic_id not in (source_id, NO_TOPIC_ID)
+    ]
     fork = Fork(source_id, False, (STILL_COPIED,) * request.partitions, (-1,) * request.partitions)
-    return forked(request.lineage or own, fork, image.topics[request.name].topic_id)
+    return forked(request.lineage or own_ancestors, fork, image.topics[request.name].topic_id)
 
 
 def _check_owned(image: Image, request: MirrorTopic) -> None:
@@ -115,13 +121,14 @@ def _check_owned(image: Image, request: MirrorTopic) -> None:
 def _follow_partitions(draft: Draft, request: MirrorTopic) -> None:
     """Add partitions until the topic has as many as its source. Raises POLICY_VIOLATION if it has more."""
     topic = draft.image.topics[request.name]
-    held = len(topic.partitions)
-    if held > request.partitions:
-        raise _refused(f"it has {counted(held, 'partition')} here, and {request.partitions} at the source")
-    if held < request.partitions:
-        partitions, existing = Partitions(draft), [state.target for _, state in sorted(topic.partitions.items())]
-        added = partitions.placed(request.name, existing, request.partitions - held, len(existing[0]))
-        partitions.add(topic.topic_id, held, added)
+    current_count = len(topic.partitions)
+    if current_count > request.partitions:
+        raise _refused(f"it has {counted(current_count, 'partition')} here, and {request.partitions} at the source")
+    if current_count < request.partitions:
+        partitions = Partitions(draft)
+        existing = [state.target for _, state in sorted(topic.partitions.items())]
+        added = partitions.placed(request.name, existing, request.partitions - current_count, len(existing[0]))
+        partitions.add(topic.topic_id, current_count, added)
 
 
 def on_report(draft: Draft, request: ReportMirrored) -> Done:
@@ -134,13 +141,15 @@ def on_report(draft: Draft, request: ReportMirrored) -> Done:
         return Done()
     states = draft.image.topics[name].partitions
     reports = [
-        one for one in request.partitions if one.partition in states and states[one.partition].leader_epoch == one.leader_epoch
+        report
+        for report in request.partitions
+        if report.partition in states and states[report.partition].leader_epoch == report.leader_epoch
     ]
     new = _with_progress(old, reports, len(states))
     if draft.image.level < DISASTER_RECOVERY:
         new = replace(new, source_epochs=())
     if state_of(draft.image, old.mirror, name) == ENDED:
-        ended = {one.partition: one for one in reports if one.has_ended and one.partition not in old.ended}
+        ended = {report.partition: report for report in reports if report.has_ended and report.partition not in old.ended}
         new = replace(new, ended=tuple(sorted({*old.ended, *ended})))
         _end_lineage(draft, name, ended.values())
     if new != old:
@@ -151,7 +160,8 @@ def on_report(draft: Draft, request: ReportMirrored) -> Done:
 def _with_progress(old: Mirrored, reports: Sequence[MirrorReport], partitions: int) -> Mirrored:
     """Return a topic's mirror state, updated with the stops, catch-up times and source epochs in the reports."""
     stops = {stop.partition: stop for stop in old.stops}
-    times, epochs = [*map(old.caught_up_at, range(partitions))], [*map(old.source_epoch, range(partitions))]
+    times = [*map(old.caught_up_at, range(partitions))]
+    epochs = [*map(old.source_epoch, range(partitions))]
     for report in reports:
         if report.stop is not None:
             stops.setdefault(report.partition, MirrorStop(report.partition, report.stop[:REASON_LENGTH_MAX]))
@@ -173,11 +183,11 @@ def _end_lineage(draft: Draft, topic: str, reports: Iterable[MirrorReport]) -> N
 
     A topic has no open fork if its mirror has not run since the cluster reached the level for lineages.
     """
-    forks = held = draft.image.lineages.get(topic, ())
+    forks = old_forks = draft.image.lineages.get(topic, ())
     for report in reports:
         if forks and forks[-1].end(report.partition) == STILL_COPIED:
             forks = (*forks[:-1], with_end(forks[-1], report.partition, report.copied_end, report.leader_epoch))
-    if forks != held:
+    if forks != old_forks:
         draft.add(LineageRecord(draft.image.topics[topic].topic_id, forks))
 
 

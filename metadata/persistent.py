@@ -31,9 +31,12 @@ class Map(Mapping[K, V_co], Generic[K, V_co]):
     _size: int
 
     def __init__(self, entries: Entries[K, V_co] = ()) -> None:
-        given = _as_dict(entries) if entries else {}
-        buckets = _buckets_of(given)
-        self._buckets, self._mask, self._size, self._hash = buckets, len(buckets) - 1, len(given), None
+        initial = _as_dict(entries) if entries else {}
+        buckets = _buckets_of(initial)
+        self._buckets = buckets
+        self._mask = len(buckets) - 1
+        self._size = len(initial)
+        self._hash = None
 
     def set(self, key: K, value: T) -> "Map[K, V_co | T]":
         """Return a copy in which the key has this value, or the same map if the key already has this very object."""
@@ -127,9 +130,12 @@ class Map(Mapping[K, V_co], Generic[K, V_co]):
 
 def _of(buckets: list[dict[K, T]], size: int) -> Map[K, T]:
     """Create a map that uses these buckets without copying them."""
-    made: Map[K, T] = Map.__new__(Map)
-    made._buckets, made._mask, made._size, made._hash = buckets, len(buckets) - 1, size, None
-    return made
+    result: Map[K, T] = Map.__new__(Map)
+    result._buckets = buckets
+    result._mask = len(buckets) - 1
+    result._size = size
+    result._hash = None
+    return result
 
 
 def _as_dict(entries: Entries[K, T]) -> dict[K, T]:
@@ -139,15 +145,15 @@ def _as_dict(entries: Entries[K, T]) -> dict[K, T]:
     return dict(entries.items() if isinstance(entries, Mapping) else entries)
 
 
-def _buckets_of(given: dict[K, T]) -> list[dict[K, T]]:
+def _buckets_of(entries: dict[K, T]) -> list[dict[K, T]]:
     """Distribute entries over new buckets by their keys' hashes: one bucket for a small map, otherwise about sqrt(n)."""
-    if len(given) <= 1:
-        return [given.copy()]
-    if len(given) <= SMALL_MAX:
-        return [{key: given[key] for key in sorted(given, key=hash)}]
-    count = 2 << len(given).bit_length() // 2
+    if len(entries) <= 1:
+        return [entries.copy()]
+    if len(entries) <= SMALL_MAX:
+        return [{key: entries[key] for key in sorted(entries, key=hash)}]
+    count = 2 << len(entries).bit_length() // 2
     buckets: list[dict[K, T]] = [{} for _ in range(count)]
-    for key, value in given.items():
+    for key, value in entries.items():
         buckets[hash(key) & count - 1][key] = value
     return buckets
 

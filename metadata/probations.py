@@ -82,7 +82,8 @@ class Probations:
 
         Raises BROKER_ID_NOT_REGISTERED or STALE_BROKER_EPOCH.
         """
-        node_id, reporter = request.node_id, draft.registered(request.evidence.reporter, request.broker_epoch)
+        node_id = request.node_id
+        reporter = draft.registered(request.evidence.reporter, request.broker_epoch)
         is_credible = reporter.probation is None or reporter.node_id == node_id  # a slow link looks alike from both ends
         if draft.image.level < PROBATIONS or not is_credible or reporter.fenced or not draft.may_lead(node_id):
             return Done()
@@ -90,7 +91,7 @@ class Probations:
             return Done()
         broker = draft.image.brokers[node_id]
         if broker.probation is None:
-            if now >= self._busy_until.get(node_id, now) and not _is_second_charge(draft.image, reporter.node_id, node_id):
+            if now >= self._busy_until.get(node_id, now) and not _has_reported_another(draft.image, reporter.node_id, node_id):
                 since = now - _paused_s(request.evidence, draft.config.session_timeout_s)
                 self._reports[node_id] = _Reports(since, now, self._next_length_s(node_id, now))
                 draft.add(ProbationRecord(node_id, broker.broker_epoch, request.evidence))
@@ -139,11 +140,12 @@ class Probations:
             live = [member for member in state.isr if draft.may_lead(member)]  # a sweep may not have removed the others yet
             return without(state, node_id, min_isr) if can_spare(state, live, node_id, min_isr) else state
 
-        return settle_part(draft, self._sets_to_leave(draft, node_id), leave)
+        return settle_part(draft, self._isrs_to_leave(draft, node_id), leave)
 
-    def _sets_to_leave(self, draft: Draft, node_id: NodeId) -> Iterator[tuple[str, PartitionState]]:
+    def _isrs_to_leave(self, draft: Draft, node_id: NodeId) -> Iterator[tuple[str, PartitionState]]:
         """Yield the partitions whose ISR the slow node should leave. It stays in those that it leads while it may still lead."""
-        may_lead, evidence = self._may_lead(draft, node_id), draft.image.brokers[node_id].probation
+        may_lead = self._may_lead(draft, node_id)
+        evidence = draft.image.brokers[node_id].probation
         if may_lead and evidence is not None and evidence.symptom is Symptom.PAUSES:
             return  # the other nodes may share its machine, and be about to report the same
         for topic, state in draft.partitions():
@@ -177,10 +179,12 @@ def _on_probation(image: Image) -> list[NodeId]:
     return sorted(node_id for node_id, broker in image.brokers.items() if broker.probation is not None)
 
 
-def _is_second_charge(image: Image, reporter: NodeId, node_id: NodeId) -> bool:
+def _has_reported_another(image: Image, reporter: NodeId, node_id: NodeId) -> bool:
     """Return whether the reporter accuses another node while a node that it reported earlier is still on probation.
 
     If two nodes look slow to the reporter, its own links may be the cause.
     """
-    charged = (one.node_id for one in image.brokers.values() if one.probation and one.probation.reporter == reporter)
-    return node_id != reporter and any(other != reporter for other in charged)
+    reported_nodes = (
+        broker.node_id for broker in image.brokers.values() if broker.probation and broker.probation.reporter == reporter
+    )
+    return node_id != reporter and any(reported != reporter for reported in reported_nodes)

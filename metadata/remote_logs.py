@@ -27,9 +27,11 @@ def decide(draft: Draft, request: ClaimBucket | ExtendRemote | TrimRemote) -> Do
     """Record the cluster's claim to a bucket, or extend or trim a partition's log in the object store. Raises ClusterError."""
     TIERS.check_level(draft.image, ErrorCode.unsupported_version)
     if isinstance(request, ClaimBucket):
-        held = draft.image.bucket
+        old_bucket = draft.image.bucket
         new_bucket = request.bucket
-        if held is None or (held.bucket_id == new_bucket.bucket_id and new_bucket.is_claimed and new_bucket != held):
+        if old_bucket is None or (
+            old_bucket.bucket_id == new_bucket.bucket_id and new_bucket.is_claimed and new_bucket != old_bucket
+        ):
             draft.add(BucketRecord(new_bucket))
         return Done()
     old = _held(draft, request.topic_id, request.partition, request.leader_epoch)
@@ -56,13 +58,15 @@ def _held(draft: Draft, topic_id: UUID, partition: int, leader_epoch: LeaderEpoc
     return image.remote(topic_id, partition) or RemoteLog()
 
 
-def _extended(held: RemoteLog, request: ExtendRemote) -> RemoteLog:
+def _extended(recorded: RemoteLog, request: ExtendRemote) -> RemoteLog:
     """Return the remote log after the request's upload. Raises INVALID_UPDATE_VERSION if it builds on an outdated manifest."""
-    if held.manifest == request.remote.manifest:  # the request was sent again
-        return held
-    if held.manifest != (request.based_on_epoch, request.based_on_sequence):  # an earlier, unanswered request was applied
-        raise ClusterError(ErrorCode.invalid_update_version, f"the manifest does not continue the recorded one, {held.manifest}")
-    return _starting_at(request.remote, held.start_offset)  # records may have been deleted during the upload
+    if recorded.manifest == request.remote.manifest:  # the request was sent again
+        return recorded
+    if recorded.manifest != (request.based_on_epoch, request.based_on_sequence):  # an earlier, unanswered request was applied
+        raise ClusterError(
+            ErrorCode.invalid_update_version, f"the manifest does not continue the recorded one, {recorded.manifest}"
+        )
+    return _starting_at(request.remote, recorded.start_offset)  # records may have been deleted during the upload
 
 
 def _starting_at(remote: RemoteLog, offset: int) -> RemoteLog:

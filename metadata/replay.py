@@ -141,10 +141,10 @@ def _with(image: Image, **changes: object) -> Image:
     return Image(*values)
 
 
-def _demand(holds: bool, thing: object, sentence: str) -> None:
+def _demand(condition: bool, subject: object, message: str) -> None:
     """Raise CorruptRecord with this message and object unless the condition holds."""
-    if not holds:
-        raise CorruptRecord(f"{sentence}: {thing}")
+    if not condition:
+        raise CorruptRecord(f"{message}: {subject}")
 
 
 def _with_level(image: Image, level: int) -> Image:
@@ -155,7 +155,7 @@ def _with_level(image: Image, level: int) -> Image:
     if level < PROBATIONS:
         brokers = {node: replace(broker, probation=None) for node, broker in brokers.items()}
     if level < DISASTER_RECOVERY:
-        mirrored = {name: replace(one, source_epochs=(), beginning=()) for name, one in sorted(image.mirrored.items())}
+        mirrored = {name: replace(state, source_epochs=(), beginning=()) for name, state in sorted(image.mirrored.items())}
         image = replace(image, lineages=Map(), copied=Map(), mirrored=Map(mirrored), notes_from=0, pseudonym_key=b"")
     return replace(image, level=level, brokers=Map(brokers), bucket=image.bucket if level >= TIERS.level else None)
 
@@ -225,10 +225,10 @@ def _remove_topic(image: Image, record: RemoveTopic) -> Image:
 
 def _change_remote(image: Image, record: RemoteRecord) -> Image:
     _demand(record.partition in _topic(image, record.topic_id).partitions, record, "unknown partition")
-    held = image.remotes.get(record.topic_id, Map[int, RemoteLog]())
-    _demand(record.remote is not None or record.partition in held, record, "there is no remote log")
-    held = held.put(record.partition, record.remote)
-    return replace(image, remotes=image.remotes.put(record.topic_id, held or None))
+    remotes = image.remotes.get(record.topic_id, Map[int, RemoteLog]())
+    _demand(record.remote is not None or record.partition in remotes, record, "there is no remote log")
+    remotes = remotes.put(record.partition, record.remote)
+    return replace(image, remotes=image.remotes.put(record.topic_id, remotes or None))
 
 
 def _topic_of_partition(record: Record) -> UUID | None:
@@ -241,17 +241,17 @@ def _topic_of_partition(record: Record) -> UUID | None:
 def _with_partitions(image: Image, topic_id: UUID, records: Iterable[OfPartition]) -> Image:
     """Apply partition records of one topic, and build a single new image for all of them: a failover has thousands."""
     topic = _topic(image, topic_id)
-    held = topic.partitions
+    existing = topic.partitions
     changed: dict[int, PartitionState] = {}
     for record in records:
         if isinstance(record, PartitionRecord):
             state = record.state
-            _demand(state.partition not in changed and state.partition not in held, state, "the partition exists")
+            _demand(state.partition not in changed and state.partition not in existing, state, "the partition exists")
         else:
-            state = _changed(changed.get(record.partition) or held.get(record.partition), record)
+            state = _changed(changed.get(record.partition) or existing.get(record.partition), record)
         check_partition(state)
         changed[state.partition] = state
-    return _with(image, topics=image.topics.set(topic.name, Topic(topic.name, topic_id, held.update(changed))))
+    return _with(image, topics=image.topics.set(topic.name, Topic(topic.name, topic_id, existing.update(changed))))
 
 
 def _changed(old: PartitionState | None, record: PartitionChange) -> PartitionState:
@@ -305,5 +305,5 @@ def _change_config(image: Image, record: ConfigRecord) -> Image:
 
 
 def _with_config(configs: Map[str, Map[str, str]], record: ConfigRecord) -> Map[str, Map[str, str]]:
-    held = configs.get(record.name, Map[str, str]()).put(record.key, record.value)
-    return configs.put(record.name, held or None)
+    settings = configs.get(record.name, Map[str, str]()).put(record.key, record.value)
+    return configs.put(record.name, settings or None)

@@ -19,21 +19,21 @@ class Sweep:
     """A pass over all partitions that completes a failover, a limited number of changes at a time. The controller owns it."""
 
     def __init__(self) -> None:
-        self._left: Iterator[tuple[str, int]] | None = None  # topic and number of the partitions to repair; None when done
+        self._remaining: Iterator[tuple[str, int]] | None = None  # topic and number of the partitions to repair; None when done
 
     def begin(self, draft: Draft) -> None:
         """Start a new search for partitions without a leader or with an absent ISR member, replacing any running search."""
-        able = frozenset(filter(draft.may_lead, draft.image.brokers))
-        self._left = (
+        live = frozenset(filter(draft.may_lead, draft.image.brokers))
+        self._remaining = (
             (topic, state.partition)
             for topic, state in draft.partitions()
-            if state.leader == NO_LEADER or not able.issuperset(state.isr)
+            if state.leader == NO_LEADER or not live.issuperset(state.isr)
         )
 
     def decide_part(self, draft: Draft) -> None:
         """Add the next changes of the sweep to the draft, up to its limit: remove absent ISR members, and elect leaders."""
-        if self._left is None:
+        if self._remaining is None:
             return
-        present = ((topic, state) for topic, number in self._left if (state := draft.image.partition(topic, number)))
+        present = ((topic, state) for topic, number in self._remaining if (state := draft.image.partition(topic, number)))
         if not settle_part(draft, present, partial(without_absent, draft)):
-            self._left = None
+            self._remaining = None

@@ -61,7 +61,8 @@ def on_tenant_settings(draft: Draft, before: Image, name: str) -> None:
     """Check a changed tenant, and apply its limits to its topics. Raises INVALID_CONFIG and POLICY_VIOLATION."""
     if name not in draft.image.access.tenants:
         return
-    tenant, others = parse_tenant(name, draft.image.access.tenants[name]), dict(tenants_of(before).by_name)
+    tenant = parse_tenant(name, draft.image.access.tenants[name])
+    others = dict(tenants_of(before).by_name)
     old = others.pop(name, None)
     if old is None:
         _check_new(draft, tenant, len(others))
@@ -96,7 +97,8 @@ def _check_prefix(draft: Draft, tenant: Tenant, others: Iterable[Tenant]) -> Non
 
     Internal topics need no check: they begin with '_', which no prefix does.
     """
-    key, alike = collision_key(tenant.prefix), "'.' and '_' count as equal"
+    key = collision_key(tenant.prefix)
+    alike = "'.' and '_' count as equal"
     for other in others:
         if key.startswith(other_key := collision_key(other.prefix)) or other_key.startswith(key):
             raise _invalid(tenant, f"its prefix {tenant.prefix!r} overlaps {other.prefix!r} of tenant {other.name!r} ({alike})")
@@ -162,7 +164,8 @@ class PartitionCounts:
     def __init__(self, image: Image) -> None:
         self._tenants = tenants_of(image)
         self._counts = partitions_by_tenant(image)
-        self._node_count, self._staying_count = len(image.brokers), len(set(image.brokers) - decommissioned_nodes(image))
+        self._node_count = len(image.brokers)
+        self._staying_count = len(set(image.brokers) - decommissioned_nodes(image))
 
     def check(self, topic: str, count: int) -> None:
         """Raise POLICY_VIOLATION if `count` more partitions would exceed the limit of the topic's tenant."""
@@ -189,7 +192,8 @@ class PartitionCounts:
 
 
 def partitions_by_tenant(image: Image) -> Counter[str]:
-    tenants, counts = tenants_of(image), Counter[str]()
+    tenants = tenants_of(image)
+    counts = Counter[str]()
     for name, topic in image.topics.items() if tenants.by_name else ():
         if (tenant := tenants.owner(name)) is not None:
             counts[tenant.name] += len(topic.partitions)
@@ -227,13 +231,14 @@ def settle_topic(draft: Draft, before: Image | None, topic: str) -> None:
     if not topic.startswith(tenant.prefix):
         message = f"topic {topic!r} could collide with those of a tenant: it differs from their prefix only in '.' and '_'"
         raise ClusterError(ErrorCode.invalid_topic_exception, message)
-    own, held = _own(draft.image, topic), {} if before is None else _own(before, topic)
-    _check_topic(draft, tenant, topic, {key: value for key, value in own.items() if value != held.get(key)})
+    settings = _own(draft.image, topic)
+    old_settings = {} if before is None else _own(before, topic)
+    _check_topic(draft, tenant, topic, {key: value for key, value in settings.items() if value != old_settings.get(key)})
     for key, value in tenant.topic_defaults.items():
-        if key not in own and (before is None or key in held):
+        if key not in settings and (before is None or key in old_settings):
             draft.add(ConfigRecord(ResourceKind.TOPIC, topic, key, value))
     _check_topic(draft, tenant, topic, {CLEANUP_POLICY: _effective(draft, topic, CLEANUP_POLICY)})
-    _fix_retention(draft, tenant, topic, keeps_retention=RETENTION in own)
+    _fix_retention(draft, tenant, topic, keeps_retention=RETENTION in settings)
 
 
 def settings_of_new_topic(
@@ -245,8 +250,10 @@ def settings_of_new_topic(
     """
     if (tenant := tenants_of(image).owner(topic)) is None:
         return Map(given)
-    own = Map({**tenant.topic_defaults, **given})
-    return own.update(_within_retention(replace(image, topic_configs=Map({topic: own})), tenant, topic, broker_defaults))
+    settings = Map({**tenant.topic_defaults, **given})
+    return settings.update(
+        _within_retention(replace(image, topic_configs=Map({topic: settings})), tenant, topic, broker_defaults)
+    )
 
 
 def _fix_retention(draft: Draft, tenant: Tenant, topic: str, *, keeps_retention: bool = False) -> None:
@@ -321,7 +328,8 @@ def check_configured_groups(before: Image, image: Image, group_id: str) -> None:
 
     A group can have settings without existing, and every node keeps them.
     """
-    tenant, is_new = tenants_of(image).owner(group_id), len(image.group_configs) > len(before.group_configs)
+    tenant = tenants_of(image).owner(group_id)
+    is_new = len(image.group_configs) > len(before.group_configs)
     if is_new and tenant is not None and (most := tenant.numbers.get(GROUPS_MAX)) is not None:
         count = sum(name.startswith(tenant.prefix) for name in image.group_configs)
         if count > most * len(image.brokers):
@@ -334,7 +342,8 @@ def check_dead_letter_owner(image: Image, group_id: str) -> None:
     The nodes write dead-letter records without checking permissions.
     """
     settings: Mapping[str, str] = image.group_configs.get(group_id, {})
-    topic, tenant = settings.get(DEAD_LETTER_TOPIC), tenants_of(image).owner(group_id)
+    topic = settings.get(DEAD_LETTER_TOPIC)
+    tenant = tenants_of(image).owner(group_id)
     if topic and tenant is not None and not topic.startswith(tenant.prefix):
         raise _exceeded(tenant, f"{DEAD_LETTER_TOPIC} is {topic!r}; it must begin with {tenant.prefix!r}")
     if topic and tenant is None and tenants_of(image).owner(topic) is not None:

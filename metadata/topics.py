@@ -93,7 +93,7 @@ class Partitions:
         self._draft = draft
         self._placer = Placer(draft.image)
         self._requested = 0
-        self._of_tenants = PartitionCounts(draft.image)
+        self._tenant_counts = PartitionCounts(draft.image)
         self._in_cluster = self._placer.partitions_before
 
     def count(self, topic: str, count: int) -> None:
@@ -101,7 +101,7 @@ class Partitions:
 
         Raises POLICY_VIOLATION, and counts nothing, if they are too many for the tenant, the request or the cluster.
         """
-        self._of_tenants.check(topic, count)
+        self._tenant_counts.check(topic, count)
         config = self._draft.config
         if self._requested + count > config.partitions_per_request_max:
             raise ClusterError(
@@ -157,7 +157,7 @@ class Partitions:
                 partition_epoch=0,
             )
             records.append(PartitionRecord(state))
-        self._of_tenants.add(self._draft.image.topic_names[topic_id], len(assignments), len(assignments[0]))
+        self._tenant_counts.add(self._draft.image.topic_names[topic_id], len(assignments), len(assignments[0]))
         self._draft.add_all(records)
 
     def _isr_and_leader(self, partition: int, replicas: Replicas) -> tuple[Replicas, NodeId]:
@@ -182,11 +182,12 @@ def _voter_of_absent_host(draft: Draft) -> str | None:
 
 def create_topics(draft: Draft, request: CreateTopics, new_uuid: Callable[[], UUID]) -> CreateTopicsReply:
     """Create the requested topics, and return a result for each. With `validate_only`, only the results are computed."""
-    named = Counter(topic.name for topic in request.topics)
-    names, partitions = Names(draft.image.topics), Partitions(draft)
+    name_counts = Counter(topic.name for topic in request.topics)
+    names = Names(draft.image.topics)
+    partitions = Partitions(draft)
     results = []
     for new in _each_once(request.topics):
-        create = partial(_create, draft, new, named[new.name], names, partitions, new_uuid)
+        create = partial(_create, draft, new, name_counts[new.name], names, partitions, new_uuid)
         outcome = draft.attempt(create, keep=not request.validate_only)
         results.append(_created(new, outcome, request.validate_only))
         if not isinstance(outcome, ClusterError):
@@ -216,7 +217,8 @@ def _create(
     if holds_state(new.name):
         configs.setdefault(CLEANUP_POLICY, "compact")  # also if a client creates it, or its first use does
     assignments = _assignments(draft, new, partitions)
-    topic_id, before = new_uuid(), draft.image
+    topic_id = new_uuid()
+    before = draft.image
     draft.add(TopicRecord(new.name, topic_id))
     for key, value in configs.items():
         draft.add(ConfigRecord(ResourceKind.TOPIC, new.name, key, value))
@@ -309,11 +311,11 @@ def _each_once(topics: Iterable[New]) -> Iterable[New]:
 
 def create_partitions(draft: Draft, request: CreatePartitions) -> CreatePartitionsReply:
     """Add partitions to the requested topics, and return a result for each topic."""
-    named = Counter(topic.name for topic in request.topics)
+    name_counts = Counter(topic.name for topic in request.topics)
     partitions = Partitions(draft)
     results = []
     for new in _each_once(request.topics):
-        outcome = draft.attempt(partial(_grow, draft, new, named[new.name], partitions), keep=not request.validate_only)
+        outcome = draft.attempt(partial(_grow, draft, new, name_counts[new.name], partitions), keep=not request.validate_only)
         code, message = (ErrorCode.none, None) if outcome is None else (outcome.code, outcome.message)
         results.append(TopicResult(new.name, code, message))
     return CreatePartitionsReply(tuple(results))
@@ -325,10 +327,11 @@ def _grow(draft: Draft, new: NewPartitions, times_named: int, partitions: Partit
     topic = draft.image.topics.get(new.name)
     if topic is None:
         raise ClusterError(ErrorCode.unknown_topic_or_partition, f"there is no topic {new.name[:NAME_LENGTH_MAX]!r}")
-    held = len(topic.partitions)
-    if new.count <= held:
+    current_count = len(topic.partitions)
+    if new.count <= current_count:
         raise ClusterError(
-            ErrorCode.invalid_partitions, f"topic {new.name!r} has {counted(held, 'partition')}; {new.count} would not be more"
+            ErrorCode.invalid_partitions,
+            f"topic {new.name!r} has {counted(current_count, 'partition')}; {new.count} would not be more",
         )
     if (mirrored := draft.image.mirrored.get(new.name)) is not None:
         raise ClusterError(ErrorCode.policy_violation, f"topic {new.name} gets its partitions from mirror {mirrored.mirror}")
@@ -339,20 +342,20 @@ def _grow(draft: Draft, new: NewPartitions, times_named: int, partitions: Partit
     existing = [state.target for _, state in sorted(topic.partitions.items())]
     replication_factor = len(existing[0])
     if new.assignments is None:
-        assignments = partitions.placed(new.name, existing, new.count - held, replication_factor)
+        assignments = partitions.placed(new.name, existing, new.count - current_count, replication_factor)
     else:
         assignments = list(new.assignments)
-        if len(assignments) != new.count - held:
+        if len(assignments) != new.count - current_count:
             raise ClusterError(
                 ErrorCode.invalid_replica_assignment,
-                f"{counted(len(assignments), 'assignment')} for {counted(new.count - held, 'new partition')}",
+                f"{counted(len(assignments), 'assignment')} for {counted(new.count - current_count, 'new partition')}",
             )
         partitions.count(new.name, len(assignments))
-        _check_assignments(draft, assignments, replication_factor=replication_factor, first=held)
+        _check_assignments(draft, assignments, replication_factor=replication_factor, first=current_count)
     may_have_delays = DELAY_ENABLE in draft.image.topic_configs.get(new.name, {})  # records can also wait if it is false
     if may_have_delays and draft.image.level >= CANCELLATIONS_BY_KEY.level:
         draft.add(ConfigRecord(ResourceKind.TOPIC, new.name, CANCEL_BY_KEY, "true"))
-    partitions.add(topic.topic_id, held, assignments)
+    partitions.add(topic.topic_id, current_count, assignments)
 
 
 # --- deleting

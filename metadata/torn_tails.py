@@ -30,8 +30,8 @@ from .image import NO_LEADER, PartitionState, TornTail
 
 def with_torn_tail(state: PartitionState, torn_tail: TornTail) -> PartitionState:
     """Return the state with a replica's report of a torn tail, which replaces any earlier report of that replica."""
-    others = [held for held in state.torn_tails if held.node_id != torn_tail.node_id]
-    return replace(state, torn_tails=tuple(sorted((*others, torn_tail), key=lambda held: held.node_id)))
+    other_reports = [report for report in state.torn_tails if report.node_id != torn_tail.node_id]
+    return replace(state, torn_tails=tuple(sorted((*other_reports, torn_tail), key=lambda report: report.node_id)))
 
 
 def has_torn_tail(state: PartitionState, node_id: NodeId) -> bool:
@@ -43,7 +43,7 @@ def judged(state: PartitionState) -> PartitionState:
 
     The best log has the newest leader epoch, and then the highest end offset. Call this before an election.
     """
-    state = _about_complete(state)
+    state = _without_stale_torn_tails(state)
     if not state.torn_tails or len(state.torn_tails) < len(state.isr) + len(state.elr):
         return state
     best = max(state.torn_tails, key=lambda torn_tail: (torn_tail.last_epoch, torn_tail.end_offset, -torn_tail.node_id))
@@ -56,19 +56,19 @@ def resolved(state: PartitionState) -> PartitionState:
 
     Call this after an election.
     """
-    state = _about_complete(state)
+    state = _without_stale_torn_tails(state)
     if not state.torn_tails or state.leader == NO_LEADER:
         return state
-    doubtful = {torn_tail.node_id for torn_tail in state.torn_tails} - {state.leader}
+    torn_followers = {torn_tail.node_id for torn_tail in state.torn_tails} - {state.leader}
     return replace(
         state,
-        isr=tuple(node for node in state.isr if node not in doubtful),
-        elr=tuple(node for node in state.elr if node not in doubtful),
+        isr=tuple(node for node in state.isr if node not in torn_followers),
+        elr=tuple(node for node in state.elr if node not in torn_followers),
         torn_tails=(),
     )
 
 
-def _about_complete(state: PartitionState) -> PartitionState:
+def _without_stale_torn_tails(state: PartitionState) -> PartitionState:
     """Return the state without the torn tails of replicas that are in neither the ISR nor the ELR."""
     if not state.torn_tails:
         return state

@@ -111,7 +111,7 @@ class Planner:
         self._held: dict[NodeId, dict[Candidate, None]] = {node: {} for node in brokers}
         self._totals = {node: [0] * len(GOALS) for node in brokers}
         for candidate in self._candidates(image, loads):
-            self._hold(candidate)
+            self._add_load(candidate)
         count = max(1, len(brokers))
         sums = [sum(totals[goal] for totals in self._totals.values()) for goal in range(len(GOALS))]
         self._means = [total / count for total in sums]
@@ -125,12 +125,13 @@ class Planner:
                 is_free = not state.is_moving and state.leader != NO_LEADER and self._held.keys() >= set(state.replicas)
                 yield Candidate(name, state, loads.get((topic.topic_id, number), NOTHING), is_free=is_free)
 
-    def _hold(self, candidate: Candidate) -> None:
+    def _add_load(self, candidate: Candidate) -> None:
         """Add a partition's load to the totals of those of its nodes that take part in the plan."""
-        size, rate = candidate.load.size_bytes, candidate.load.bytes_per_s
+        size = candidate.load.size_bytes
+        rate = candidate.load.bytes_per_s
         for node in candidate.replicas:
-            if (held := self._held.get(node)) is not None:
-                held[candidate] = None
+            if (candidates := self._held.get(node)) is not None:
+                candidates[candidate] = None
                 totals = self._totals[node]
                 totals[REPLICAS] += 1
                 totals[DISK] += size
@@ -156,7 +157,10 @@ class Planner:
                 return step
         shares = {node: self._shares(totals) for node, totals in self._totals.items()}
         for source, destination in self._pairs(shares, threshold):
-            differences = [one - other for one, other in zip(shares[source], shares[destination], strict=True)]
+            differences = [
+                source_share - destination_share
+                for source_share, destination_share in zip(shares[source], shares[destination], strict=True)
+            ]
             best: tuple[float, Candidate] | None = None
             for candidate in self._held[source]:
                 worth = self._worth(candidate, source, destination, differences, threshold)
@@ -172,27 +176,33 @@ class Planner:
 
     def _pairs(self, shares: Mapping[NodeId, Shares], threshold: float) -> list[tuple[NodeId, NodeId]]:
         """Return the (source, destination) pairs whose loads differ by more than the threshold, the most unequal first."""
-        found = []
-        for source, mine in shares.items():
-            for destination, theirs in shares.items():
-                pulls = [w * max(0.0, a - b) ** 2 for w, a, b in zip(self._weights, mine, theirs, strict=True)]
-                if any(w and a - b > threshold for w, a, b in zip(self._weights, mine, theirs, strict=True)):
-                    found.append((-sum(pulls), source, destination))
-        return [(source, destination) for _, source, destination in sorted(found)]
+        pairs = []
+        for source, source_shares in shares.items():
+            for destination, destination_shares in shares.items():
+                imbalances = [
+                    weight * max(0.0, high - low) ** 2
+                    for weight, high, low in zip(self._weights, source_shares, destination_shares, strict=True)
+                ]
+                if any(
+                    weight and high - low > threshold
+                    for weight, high, low in zip(self._weights, source_shares, destination_shares, strict=True)
+                ):
+                    pairs.append((-sum(imbalances), source, destination))
+        return [(source, destination) for _, source, destination in sorted(pairs)]
 
     def _worth(
         self, candidate: Candidate, source: NodeId, destination: NodeId, differences: Sequence[float], threshold: float
     ) -> float:
         """Return the gain in balance of a move divided by its cost, or 0 if the move is not allowed or gains too little."""
         self.evaluated += 1
-        if not self._may_go(candidate, source, destination):
+        if not self._may_move(candidate, source, destination):
             return 0.0
         moved = self._moved(candidate, source, destination)
         gain = weight = 0.0
         for share, importance, difference in zip(moved, self._weights, differences, strict=True):
-            pull = importance * share
-            gain += pull * (difference - share)
-            weight += pull
+            weighted_share = importance * share
+            gain += weighted_share * (difference - share)
+            weight += weighted_share
         return gain / (moved[DISK] + STEP_COST) if weight and gain >= threshold * weight else 0.0
 
     def _moved(self, candidate: Candidate, source: NodeId, destination: NodeId) -> Shares:
@@ -200,7 +210,7 @@ class Planner:
         is_swap = destination in candidate.replicas
         return self._shares(candidate.leadership_weighs() if is_swap else candidate.weighs(source))
 
-    def _may_go(self, candidate: Candidate, source: NodeId, destination: NodeId) -> bool:
+    def _may_move(self, candidate: Candidate, source: NodeId, destination: NodeId) -> bool:
         """Return whether the partition's replica, or its leadership, may move from the source to the destination."""
         if not candidate.is_free:
             return False
@@ -216,8 +226,8 @@ class Planner:
 
     def _all_crowded(self) -> list[Candidate]:
         """Return the partitions whose replicas share a host or rack although another one is free."""
-        held = dict.fromkeys(one for of_node in self._held.values() for one in of_node)
-        return [one for one in held if self._crowded_node(one) is not None]
+        candidates = dict.fromkeys(candidate for on_node in self._held.values() for candidate in on_node)
+        return [candidate for candidate in candidates if self._crowded_node(candidate) is not None]
 
     def _crowded_node(self, candidate: Candidate) -> NodeId | None:
         """Return a replica that shares its host or rack although another one is free, or None.
@@ -239,43 +249,53 @@ class Planner:
         free = [node for node in self._held if node not in candidate.replicas]
         destination = min(
             (node for node in free if self._keeps_apart(candidate, source, node)),
-            key=lambda node: (self._burden(node), node),
+            key=lambda node: (self._weighted_load(node), node),
         )
-        step = self._take(candidate, source, destination, self._reason_to_part(candidate, source))
+        step = self._take(candidate, source, destination, self._reason_to_separate(candidate, source))
         self._crowded.append(candidate)  # there may be more of them
         return step
 
-    def _reason_to_part(self, candidate: Candidate, source: NodeId) -> str:
-        place = self._places[source]
-        if any(self._places[node].host == place.host for node in candidate.replicas if node != source):
-            return f"hosts: two replicas are on host {place.host}"
-        return f"racks: two replicas are in rack {place.rack}"
+    def _reason_to_separate(self, candidate: Candidate, source: NodeId) -> str:
+        domain = self._places[source]
+        if any(self._places[node].host == domain.host for node in candidate.replicas if node != source):
+            return f"hosts: two replicas are on host {domain.host}"
+        return f"racks: two replicas are in rack {domain.rack}"
 
-    def _burden(self, node: NodeId) -> float:
+    def _weighted_load(self, node: NodeId) -> float:
         """Return the node's load as one number: the weighted sum of its shares."""
-        return sum(w * share for w, share in zip(self._weights, self._shares(self._totals[node]), strict=True))
+        return sum(weight * share for weight, share in zip(self._weights, self._shares(self._totals[node]), strict=True))
 
     # --- taking a step
 
     def _reason(self, candidate: Candidate, source: NodeId, destination: NodeId, shares: Mapping[NodeId, Shares]) -> str:
         """Return a sentence that explains a move by the goal that gains most from it."""
         moved = self._moved(candidate, source, destination)
-        mine, theirs = shares[source], shares[destination]
-        goal = max(range(len(GOALS)), key=lambda one: self._weights[one] * moved[one] * (mine[one] - theirs[one] - moved[one]))
-        has, other_has = (self._totals[node][goal] / self._means[goal] for node in (source, destination))
-        return f"{GOALS[goal]}: node {source} has {has:.0%} of the average, node {destination} has {other_has:.0%}"
+        source_shares = shares[source]
+        destination_shares = shares[destination]
+        goal = max(
+            range(len(GOALS)),
+            key=lambda index: (
+                self._weights[index] * moved[index] * (source_shares[index] - destination_shares[index] - moved[index])
+            ),
+        )
+        source_ratio, destination_ratio = (self._totals[node][goal] / self._means[goal] for node in (source, destination))
+        return (
+            f"{GOALS[goal]}: node {source} has {source_ratio:.0%} of the average, node {destination} has {destination_ratio:.0%}"
+        )
 
     def _take(self, candidate: Candidate, source: NodeId, destination: NodeId, reason: str) -> PlannedMove:
         """Apply a move to the planned replicas and loads, and return its description."""
         is_copied = destination not in candidate.replicas
         before = candidate.replicas
         for node in before:
-            self._totals[node] = [held - less for held, less in zip(self._totals[node], candidate.weighs(node), strict=True)]
+            self._totals[node] = [
+                total - amount for total, amount in zip(self._totals[node], candidate.weighs(node), strict=True)
+            ]
             del self._held[node][candidate]
         candidate.replicas = candidate.after(source, destination)
         candidate.in_sync = (*candidate.in_sync, destination)
         candidate.is_free = self._is_preview or not is_copied
-        self._hold(candidate)
+        self._add_load(candidate)
         return PlannedMove(
             topic=candidate.topic,
             partition=candidate.partition,

@@ -48,7 +48,8 @@ class Balancer:
         config = balance_config(draft.image, draft.config.broker_defaults)
         waits_for = self._waits_for(draft.image)
         planner = Planner(draft.image, self._loads.by_partition(), config.weights)
-        before, moves = planner.loads(), []
+        before = planner.loads()
+        moves = []
         step = None if waits_for else planner.next(config.threshold * END_SHARE)
         while step is not None:
             moves.append(step)
@@ -59,7 +60,7 @@ class Balancer:
             is_continuous=config.moves_data,
             is_running=config.is_running,
             waits_for=waits_for,
-            moving=tuple(one for one in config.moving if _is_moving(draft.image, one)),
+            moving=tuple(entry for entry in config.moving if _is_moving(draft.image, entry)),
             before=before,
             after=planner.loads(),
             moves=tuple(moves),
@@ -80,10 +81,11 @@ class Balancer:
         config = balance_config(draft.image, draft.config.broker_defaults)
         if not (config.moves_data or config.is_running):
             return None
-        moving = [one for one in config.moving if _is_moving(draft.image, one)]
+        moving = [entry for entry in config.moving if _is_moving(draft.image, entry)]
         if self._waits_for(draft.image):
             return bool(moving)
-        is_running, step = config.is_running, None
+        is_running = config.is_running
+        step = None
         if len(moving) < config.moves_max:
             planner = Planner(draft.image, self._loads.by_partition(), config.weights, is_preview=False)
             for _ in range(draft.config.leader_moves_max):
@@ -126,14 +128,14 @@ def unrest(image: Image) -> str:
     for node, broker in sorted(image.brokers.items()):
         if broker.fenced or broker.in_shutdown:
             return f"node {node} is {'stopping' if broker.in_shutdown else 'down'}"
-    gone = decommissioned_nodes(image)
+    decommissioned = decommissioned_nodes(image)
     for name, topic in sorted(image.topics.items()):
         for number, state in sorted(topic.partitions.items()):
             if state.leader == NO_LEADER:
                 return f"{name}-{number} has no leader"
             if not set(state.original) <= set(state.isr):
                 return f"{name}-{number} is under-replicated"
-            if not gone.isdisjoint(state.replicas):
+            if not decommissioned.isdisjoint(state.replicas):
                 return f"{name}-{number} is leaving a decommissioned node"
     return ""
 
@@ -155,7 +157,7 @@ def _taken(draft: Draft, step: PlannedMove) -> Sequence[str]:
 # --- the entries of moves
 
 
-def _moved_by(image: Image, entry: str) -> tuple[str, PartitionState] | None:
+def _moving_partition(image: Image, entry: str) -> tuple[str, PartitionState] | None:
     """Return the topic and state of the partition in an entry `topic-partition:node`, if it still moves to that node.
 
     Return None otherwise: the move has ended, or an administrator has replaced it.
@@ -167,14 +169,14 @@ def _moved_by(image: Image, entry: str) -> tuple[str, PartitionState] | None:
 
 
 def _is_moving(image: Image, entry: str) -> bool:
-    return _moved_by(image, entry) is not None
+    return _moving_partition(image, entry) is not None
 
 
 def on_changed_round(draft: Draft, before: Image) -> None:
     """Cancel the balancer's moves if an administrator has just ended the round or switched off continuous balancing."""
     old, new = (balance_config(image, draft.config.broker_defaults) for image in (before, draft.image))
     if (old.is_running and not new.is_running) or (old.moves_data and not new.moves_data):
-        for topic, state in filter(None, (_moved_by(draft.image, entry) for entry in old.moving)):
+        for topic, state in filter(None, (_moving_partition(draft.image, entry) for entry in old.moving)):
             draft.attempt(partial(cancel, draft, topic, state))
         for record in progress_records(draft.image, is_running=False, moving=()):
             draft.add(record)

@@ -35,9 +35,9 @@ def on_changed_lists(draft: Draft, before: Image) -> None:
         raise ClusterError(ErrorCode.invalid_request, f"broker {unknown[0]} is not registered")
     if decommissioned_nodes(draft.image) - decommissioned_nodes(before):
         _check_room(draft)
-    of_all: Mapping[str, str] = draft.image.broker_configs.get(CLUSTER_DEFAULT, {})
+    cluster_settings: Mapping[str, str] = draft.image.broker_configs.get(CLUSTER_DEFAULT, {})
     for key in NODE_LISTS:
-        if of_all.get(key) == "":
+        if cluster_settings.get(key) == "":
             draft.add(ConfigRecord(ResourceKind.BROKER, CLUSTER_DEFAULT, key, None))
     if new != old:
         hand_over(draft)
@@ -46,14 +46,18 @@ def on_changed_lists(draft: Draft, before: Image) -> None:
 
 def _check_room(draft: Draft) -> None:
     """Raise POLICY_VIOLATION if a decommission would leave fewer nodes than an affected partition needs for its replicas."""
-    gone = decommissioned_nodes(draft.image)
-    others = len(set(draft.image.brokers) - gone)
+    decommissioned = decommissioned_nodes(draft.image)
+    remaining = len(set(draft.image.brokers) - decommissioned)
     for topic, state in draft.partitions():
-        if len(state.target) > others and not gone.isdisjoint(state.target) and not _may_shrink(draft.image, topic, others):
+        if (
+            len(state.target) > remaining
+            and not decommissioned.isdisjoint(state.target)
+            and not _may_shrink(draft.image, topic, remaining)
+        ):
             raise ClusterError(
                 ErrorCode.policy_violation,
                 f"{topic}-{state.partition} has {counted(len(state.target), 'replica')}, "
-                f"and {counted(others, 'node')} would be left; add a node first",
+                f"and {counted(remaining, 'node')} would be left; add a node first",
             )
 
 
@@ -63,12 +67,12 @@ def _may_shrink(image: Image, topic: str, node_count: int) -> bool:
     return tenant is not None and node_count >= max(ENOUGH_REPLICAS, tenant.numbers.get(REPLICAS_MIN, 1))
 
 
-def _fitting(image: Image, topic: str, replicas: Replicas, gone: frozenset[NodeId]) -> Replicas:
+def _fitting(image: Image, topic: str, replicas: Replicas, decommissioned: frozenset[NodeId]) -> Replicas:
     """Return the replicas without those on decommissioned nodes for which no other node remains, if the topic may shrink."""
-    others = len(set(image.brokers) - gone)
-    if len(replicas) <= others or not _may_shrink(image, topic, others):
+    remaining = len(set(image.brokers) - decommissioned)
+    if len(replicas) <= remaining or not _may_shrink(image, topic, remaining):
         return replicas
-    dropped = [node for node in replicas if node in gone][: len(replicas) - others]
+    dropped = [node for node in replicas if node in decommissioned][: len(replicas) - remaining]
     return tuple(node for node in replicas if node not in dropped)
 
 
@@ -77,15 +81,16 @@ def evacuate(draft: Draft, moves_max: int) -> bool:
 
     Return whether any move is in progress. Moves that wait for a node that is down do not count, so they delay no others.
     """
-    gone = decommissioned_nodes(draft.image)
-    held = _held_by(draft.image, gone) if gone else []
-    in_progress = sum(_is_copying(draft, state) for _, state in held)
-    waiting = [(topic, state) for topic, state in held if _can_begin(state, gone)]
+    decommissioned = decommissioned_nodes(draft.image)
+    affected = _partitions_on(draft.image, decommissioned) if decommissioned else []
+    in_progress = sum(_is_copying(draft, state) for _, state in affected)
+    waiting = [(topic, state) for topic, state in affected if _can_begin(state, decommissioned)]
     if not waiting or in_progress >= moves_max:
         return in_progress > 0
-    placer, loads = Placer(draft.image), _loads(draft, {topic for topic, _ in waiting})
+    placer = Placer(draft.image)
+    loads = _loads(draft, {topic for topic, _ in waiting})
     for topic, state in waiting:
-        target = placer.substitute(loads[topic], _fitting(draft.image, topic, state.target, gone), gone)
+        target = placer.substitute(loads[topic], _fitting(draft.image, topic, state.target, decommissioned), decommissioned)
         if target is not None:
             move(draft, topic, state, target)
             in_progress += 1
@@ -94,15 +99,15 @@ def evacuate(draft: Draft, moves_max: int) -> bool:
     return in_progress > 0
 
 
-def _held_by(image: Image, nodes: frozenset[NodeId]) -> list[tuple[str, PartitionState]]:
+def _partitions_on(image: Image, nodes: frozenset[NodeId]) -> list[tuple[str, PartitionState]]:
     """Return the partitions with a replica on one of these nodes, sorted. They are few, so they are filtered before sorting."""
-    found = [
+    partitions = [
         (name, state)
         for name, topic in image.topics.items()
         for state in topic.partitions.values()
         if not nodes.isdisjoint(state.replicas)
     ]
-    return sorted(found, key=lambda one: (one[0], one[1].partition))
+    return sorted(partitions, key=lambda pair: (pair[0], pair[1].partition))
 
 
 def _is_copying(draft: Draft, state: PartitionState) -> bool:
@@ -110,13 +115,13 @@ def _is_copying(draft: Draft, state: PartitionState) -> bool:
     return state.is_moving and state.leader != NO_LEADER and all(draft.may_lead(node) for node in state.adding)
 
 
-def _can_begin(state: PartitionState, gone: frozenset[int]) -> bool:
+def _can_begin(state: PartitionState, decommissioned: frozenset[int]) -> bool:
     """Return whether a move of this partition away from decommissioned nodes is needed and can start now.
 
     A move in progress has priority, unless it adds a replica on a decommissioned node.
     """
-    is_free = not state.is_moving or not gone.isdisjoint(state.adding)
-    return is_free and state.leader != NO_LEADER and not gone.isdisjoint(state.target)
+    is_free = not state.is_moving or not decommissioned.isdisjoint(state.adding)
+    return is_free and state.leader != NO_LEADER and not decommissioned.isdisjoint(state.target)
 
 
 def _loads(draft: Draft, topics: set[str]) -> dict[str, Load]:

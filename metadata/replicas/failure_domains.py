@@ -25,15 +25,17 @@ class FailureDomains:
     """The hosts and racks of a set of brokers, for choosing nodes that are unlikely to fail together."""
 
     def __init__(self, brokers: Mapping[NodeId, Broker]) -> None:
-        self._of = {node: FailureDomain(broker.host or node, broker.rack) for node, broker in brokers.items()}
-        self._all = tuple(dict.fromkeys(self._of.values()))
-        self._hosts = {place.host for place in self._all}
-        self._racks = {place.rack for place in self._all}
-        self.are_equal = len(self._racks) <= 1 and len(self._hosts) == len(self._of)  # it does not matter which nodes are chosen
+        self._by_node = {node: FailureDomain(broker.host or node, broker.rack) for node, broker in brokers.items()}
+        self._all = tuple(dict.fromkeys(self._by_node.values()))
+        self._hosts = {domain.host for domain in self._all}
+        self._racks = {domain.rack for domain in self._all}
+        self.are_equal = len(self._racks) <= 1 and len(self._hosts) == len(
+            self._by_node
+        )  # it does not matter which nodes are chosen
 
     def __getitem__(self, node: NodeId) -> FailureDomain:
         """Return a node's host and rack. An unknown node, such as an unregistered one, is its own host without a rack."""
-        return self._of.get(node) or FailureDomain(node, None)
+        return self._by_node.get(node) or FailureDomain(node, None)
 
     def apart(self, nodes: Sequence[NodeId], chosen: Collection[NodeId]) -> Sequence[NodeId]:
         """Return the `nodes` that are farthest from the chosen ones: on another host if possible, and then in another rack."""
@@ -54,15 +56,15 @@ class FailureDomains:
         """Return whether `node` is as far from the chosen nodes, by host and then by rack, as any known node is."""
         if self.are_equal:
             return True
-        place, (hosts, racks) = self[node], self._used(chosen)
-        shares_host = place.host in hosts
+        domain, (hosts, racks) = self[node], self._used(chosen)
+        shares_host = domain.host in hosts
         if shares_host and not self._hosts <= hosts:
             return False
-        if place.rack not in racks or self._racks <= racks:
+        if domain.rack not in racks or self._racks <= racks:
             return True
-        return not any(one.rack not in racks and (shares_host or one.host not in hosts) for one in self._all)
+        return not any(candidate.rack not in racks and (shares_host or candidate.host not in hosts) for candidate in self._all)
 
     def _used(self, nodes: Collection[NodeId]) -> tuple[set[str | NodeId], set[str | None]]:
         """Return the hosts and the racks of these nodes."""
-        places = [self[node] for node in nodes]
-        return {place.host for place in places}, {place.rack for place in places}
+        domains = [self[node] for node in nodes]
+        return {domain.host for domain in domains}, {domain.rack for domain in domains}

@@ -24,7 +24,7 @@ def alter_isr(draft: Draft, request: AlterIsr) -> AlterIsrReply:
     """
     draft.registered(request.node_id, request.broker_epoch)
     accepted: Accepted = {}
-    refusals = [draft.attempt(partial(_accept, draft, request.node_id, one, accepted)) for one in request.partitions]
+    refusals = [draft.attempt(partial(_accept, draft, request.node_id, proposal, accepted)) for proposal in request.partitions]
     by_isr: dict[frozenset[NodeId], list[tuple[str, PartitionState]]] = {}
     for topic, state, isr in accepted.values():
         by_isr.setdefault(isr, []).append((topic, state))
@@ -68,10 +68,11 @@ def _find(draft: Draft, topic_id: UUID, partition: int) -> tuple[str, PartitionS
 
 def _check_epochs(where: str, node_id: NodeId, proposal: IsrProposal, state: PartitionState) -> None:
     """Raise ClusterError unless the proposal comes from the current leader, in the current leader and partition epochs."""
-    seen, held = proposal.leader_epoch, state.leader_epoch
-    if seen != held:
-        code = ErrorCode.fenced_leader_epoch if seen < held else ErrorCode.unknown_leader_epoch
-        raise ClusterError(code, f"{where}: proposed in leader epoch {seen}, held is {held}")
+    proposed = proposal.leader_epoch
+    current = state.leader_epoch
+    if proposed != current:
+        code = ErrorCode.fenced_leader_epoch if proposed < current else ErrorCode.unknown_leader_epoch
+        raise ClusterError(code, f"{where}: proposed in leader epoch {proposed}, held is {current}")
     if state.leader != node_id:
         raise ClusterError(ErrorCode.not_leader_or_follower, f"{where} is led by {state.leader}, not by {node_id}")
     if proposal.partition_epoch != state.partition_epoch:
@@ -103,11 +104,11 @@ def _check_new_member(draft: Draft, where: str, member: NodeId, epoch: BrokerEpo
     """Raise INELIGIBLE_REPLICA if a replica that joins the ISR is not live, or has registered again since (KIP-903)."""
     if not draft.may_lead(member):
         raise ClusterError(ErrorCode.ineligible_replica, f"{where}: replica {member} is fenced or shutting down")
-    held = draft.image.brokers[member].broker_epoch
-    if epoch not in (UNKNOWN_EPOCH, held):
+    current_epoch = draft.image.brokers[member].broker_epoch
+    if epoch not in (UNKNOWN_EPOCH, current_epoch):
         raise ClusterError(
             ErrorCode.ineligible_replica,
-            f"{where}: replica {member} was in sync in broker epoch {epoch} and has registered anew since, with {held}",
+            f"{where}: replica {member} was in sync in broker epoch {epoch} and has registered anew since, with {current_epoch}",
         )
 
 

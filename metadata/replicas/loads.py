@@ -39,7 +39,8 @@ class Loads:
 
         Raises INVALID_REQUEST if the report has only changes, and this controller has no complete report from the broker.
         """
-        node_id, number = report.node_id, self.reports[report.node_id] + 1
+        node_id = report.node_id
+        number = self.reports[report.node_id] + 1
         if report.only_changes and number == 1:
             raise ClusterError(ErrorCode.invalid_request, f"node {node_id} has not reported all its partitions yet")
         for topic in report.topics:

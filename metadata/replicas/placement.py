@@ -82,18 +82,21 @@ class Placer:
 
         Return None if there are too few nodes, or while the only free host is down.
         """
-        placed, kept = list(replicas), [node for node in replicas if node not in gone]
-        for place, node in enumerate(replicas):
+        placed = list(replicas)
+        kept = [node for node in replicas if node not in gone]
+        for position, node in enumerate(replicas):
             if node not in gone:
                 continue
             free = self._successors(replicas, kept)
             if not free:
                 return None
-            if place == 0:
+            if position == 0:
                 placed[0] = min(self._places.apart(free, kept), key=lambda node: self._leader_cost(topic, node))
             else:
-                placed[place] = min(self._places.apart(free, kept), key=lambda node: self._follower_cost(topic, placed[0], node))
-            kept.append(placed[place])
+                placed[position] = min(
+                    self._places.apart(free, kept), key=lambda node: self._follower_cost(topic, placed[0], node)
+                )
+            kept.append(placed[position])
         for load in (topic, self._cluster):
             load.discount(replicas)
             load.count(tuple(placed))

@@ -74,7 +74,7 @@ def move(draft: Draft, topic: str, state: PartitionState, target: tuple[int, ...
 
     Replicas that the replaced move has added and `target` lacks are dropped at once, unless no complete replica would remain.
     """
-    original = state.original if _holders_within(state, {*state.original, *target}) else state.replicas
+    original = state.original if _includes_complete_replica(state, {*state.original, *target}) else state.replicas
     moving = replace(
         state,
         replicas=(*target, *sorted(set(original) - set(target))),
@@ -94,7 +94,7 @@ def cancel(draft: Draft, topic: str, state: PartitionState) -> None:
         raise ClusterError(ErrorCode.no_reassignment_in_progress, f"{where} is not being moved")
     reverted = _among_replicas(draft, topic, replace(state, replicas=state.original, adding=(), removing=()))
     eligible = any(draft.may_lead(node) for node in reverted.elr)
-    if not _holders_within(state, set(state.original)) and not eligible and not draft.unclean_election_allowed(topic):
+    if not _includes_complete_replica(state, set(state.original)) and not eligible and not draft.unclean_election_allowed(topic):
         raise ClusterError(
             ErrorCode.invalid_replica_assignment,
             f"{where}: none of its former replicas {list(state.original)} is in sync (in sync are {list(state.isr)}); "
@@ -103,17 +103,17 @@ def cancel(draft: Draft, topic: str, state: PartitionState) -> None:
     settle(draft, topic, state, reverted)
 
 
-def _holders_within(state: PartitionState, replicas: set[NodeId]) -> bool:
+def _includes_complete_replica(state: PartitionState, replicas: set[NodeId]) -> bool:
     """Return whether `replicas` includes a member of the ISR, or of the ELR if the ISR is empty. True also if both are empty."""
-    holders = set(state.isr or state.elr)
-    return not holders or bool(holders & replicas)
+    complete = set(state.isr or state.elr)
+    return not complete or bool(complete & replicas)
 
 
 def _among_replicas(draft: Draft, topic: str, state: PartitionState) -> PartitionState:
     """Return the state with its ISR and ELR limited to its replicas, and the ELR updated for the new minimum ISR size."""
-    among = replace(
+    limited = replace(
         state,
         isr=tuple(node for node in state.isr if node in state.replicas),
         elr=tuple(node for node in state.elr if node in state.replicas),
     )
-    return with_isr(among, set(among.isr), draft.min_isr(topic, among))
+    return with_isr(limited, set(limited.isr), draft.min_isr(topic, limited))
