@@ -17,18 +17,19 @@ from .shared.transactions import FENCED_VERSION, check_transactional_id, code_fo
 async def handle_add_offsets_to_txn(
     services: CoordinatorServices, call: Call[requests.AddOffsetsToTxn]
 ) -> responses.AddOffsetsToTxn:
-    message, knows_fenced = call.message, call.version >= FENCED_VERSION
+    message = call.message
+    knows_fenced = call.version >= FENCED_VERSION
     try:
         check_transactional_id(message.transactional_id)
-        place = await _place_of(services, message.group_id)
+        tp = await _offsets_partition(services, message.group_id)
     except ClusterError as error:
         return {"error_code": code_for(error.code, knows_fenced=knows_fenced)}
-    outcome = await services.transactions.add_partitions(message.transactional_id, producer_of(message), [place])
+    outcome = await services.transactions.add_partitions(message.transactional_id, producer_of(message), [tp])
     code = outcome.code if isinstance(outcome, ClusterError) else outcome["error_code"]
     return {"error_code": code_for(code, knows_fenced=knows_fenced)}
 
 
-async def _place_of(services: CoordinatorServices, group_id: str) -> TopicPartition:
+async def _offsets_partition(services: CoordinatorServices, group_id: str) -> TopicPartition:
     """Return the partition of the offsets topic that stores a group. Creates the topic if it does not exist.
 
     Raises COORDINATOR_NOT_AVAILABLE if the topic cannot be created now.

@@ -29,13 +29,20 @@ async def handle_add_partitions_to_txn(
         topics = message.v3_and_below_topics
         codes = await _add(services, call, message.v3_and_below_transactional_id, producer, topics, only_verify=False)
         return {"results_by_topic_v3_and_below": _results(topics, codes)}
-    added = [
-        _add(services, call, one.transactional_id, producer_of(one), one.topics, only_verify=one.verify_only)
-        for one in message.transactions
+    additions = [
+        _add(
+            services,
+            call,
+            transaction.transactional_id,
+            producer_of(transaction),
+            transaction.topics,
+            only_verify=transaction.verify_only,
+        )
+        for transaction in message.transactions
     ]
     results: list[responses.AddPartitionsToTxnResultsByTransaction] = [
-        {"transactional_id": one.transactional_id, "topic_results": _results(one.topics, codes)}
-        for one, codes in zip(message.transactions, await asyncio.gather(*added), strict=True)
+        {"transactional_id": transaction.transactional_id, "topic_results": _results(transaction.topics, codes)}
+        for transaction, codes in zip(message.transactions, await asyncio.gather(*additions), strict=True)
     ]
     return {"error_code": ErrorCode.none, "results_by_transaction": results}
 
@@ -53,29 +60,29 @@ async def _add(
 
     Either all partitions are added, or none.
     """
-    places = places_of(topics)
-    refused = _refused(services, call, places)
+    tps = places_of(topics)
+    refused = _refused(services, call, tps)
     if refused:
-        return dict.fromkeys(places, ErrorCode.operation_not_attempted) | refused
+        return dict.fromkeys(tps, ErrorCode.operation_not_attempted) | refused
     try:
         check_transactional_id(transactional_id)
-        outcome = await services.transactions.add_partitions(transactional_id, producer, places, only_verify=only_verify)
+        outcome = await services.transactions.add_partitions(transactional_id, producer, tps, only_verify=only_verify)
     except ClusterError as error:
         outcome = error
     if isinstance(outcome, ClusterError):
         code = code_for(outcome.code, knows_fenced=call.version >= FENCED_VERSION)
-        return dict.fromkeys(places, code)
+        return dict.fromkeys(tps, code)
     codes: Codes = outcome.get("codes", {})
-    return {tp: codes.get(tp, ErrorCode.none) for tp in places}
+    return {tp: codes.get(tp, ErrorCode.none) for tp in tps}
 
 
-def _refused(services: CoordinatorServices, call: Call[requests.AddPartitionsToTxn], places: list[TopicPartition]) -> Codes:
+def _refused(services: CoordinatorServices, call: Call[requests.AddPartitionsToTxn], tps: list[TopicPartition]) -> Codes:
     """Return error codes for the partitions that do not exist, or to which the client may not write.
 
     From version 4 on the request comes from a broker, so topic permissions are not checked.
     """
     codes: Codes = {}
-    for tp in places:
+    for tp in tps:
         if call.version < MANY_VERSION and services.authorizer.refuses(
             call.client, Operation.WRITE, ResourceType.TOPIC, tp.topic
         ):

@@ -21,23 +21,23 @@ from .shared.timeouts import UNSTATED_S
 async def handle_alter_client_quotas(
     services: ControllerServices, call: Call[requests.AlterClientQuotas]
 ) -> responses.AlterClientQuotas:
-    understood: list[QuotaChanges] = []
+    parsed: list[QuotaChanges] = []
     entries: list[responses.AlterClientQuotasEntry] = []
     for entry in call.message.entries:
         try:
-            understood.append(_changes(entry))
+            parsed.append(_changes(entry))
         except ClusterError as error:
             entries.append(_refused(entry, error))
-    times_named = Counter(one.entity for one in understood)
-    twice = [one for one in understood if times_named[one.entity] > 1]
+    times_named = Counter(quota_changes.entity for quota_changes in parsed)
+    repeated = [quota_changes for quota_changes in parsed if times_named[quota_changes.entity] > 1]
     message = "the entity is named several times in one request"
-    entries += _entries(twice, [ItemResult(ErrorCode.invalid_request, message)] * len(twice))
+    entries += _entries(repeated, [ItemResult(ErrorCode.invalid_request, message)] * len(repeated))
     async for part, reply in decided(
         services,
-        [one for one in understood if times_named[one.entity] == 1],
+        [quota_changes for quota_changes in parsed if times_named[quota_changes.entity] == 1],
         lambda part: AlterQuotas(part, call.message.validate_only),
-        key=lambda one: one.entity,
-        weight=lambda one: len(one.changes),
+        key=lambda quota_changes: quota_changes.entity,
+        weight=lambda quota_changes: len(quota_changes.changes),
         timeout_s=UNSTATED_S,
     ):
         entries += _entries(part, item_results(reply, len(part)))
@@ -69,8 +69,8 @@ def _refused(entry: requests.AlterClientQuotasEntry, error: ClusterError) -> res
 def _entries(changed: Sequence[QuotaChanges], results: Sequence[ItemResult]) -> list[responses.AlterClientQuotasEntry]:
     """Return the response entries that pair each changed entity with its result."""
     return [
-        {"error_code": result.error_code, "error_message": result.error_message, "entity": parts_of(one.entity)}
-        for one, result in zip(changed, results, strict=True)
+        {"error_code": result.error_code, "error_message": result.error_message, "entity": parts_of(quota_changes.entity)}
+        for quota_changes, result in zip(changed, results, strict=True)
     ]
 
 

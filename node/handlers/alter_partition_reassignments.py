@@ -22,16 +22,16 @@ async def handle_alter_partition_reassignments(
     may_change = call.version < 1 or call.message.allow_replication_factor_change
     results: list[ReassignmentResult] = []
     refusal: ClusterError | None = None
-    async for wanted, reply in decided(
+    async for moves, reply in decided(
         services,
-        _wanted(call.message.topics),
+        _reassignments(call.message.topics),
         lambda part: AlterReassignments(part, allow_replication_factor_change=may_change),
-        key=lambda one: (one.topic, one.partition),
+        key=lambda move: (move.topic, move.partition),
         timeout_s=request_timeout_s(call),
     ):
         if isinstance(reply, ClusterError):
             refusal = reply
-            results += [ReassignmentResult(one.topic, one.partition, reply.code, reply.message) for one in wanted]
+            results += [ReassignmentResult(move.topic, move.partition, reply.code, reply.message) for move in moves]
         else:
             assert isinstance(reply, AlterReassignmentsReply)
             results += reply.partitions
@@ -43,12 +43,12 @@ async def handle_alter_partition_reassignments(
     }
 
 
-def _wanted(topics: tuple[requests.AlterPartitionReassignmentsTopic, ...]) -> tuple[Reassignment, ...]:
+def _reassignments(topics: tuple[requests.AlterPartitionReassignmentsTopic, ...]) -> tuple[Reassignment, ...]:
     """Convert the topics of the request to one reassignment per partition. `None` as the replicas cancels a move."""
     return tuple(
-        Reassignment(topic.name, one.partition_index, None if one.replicas is None else tuple(one.replicas))
+        Reassignment(topic.name, partition.partition_index, None if partition.replicas is None else tuple(partition.replicas))
         for topic in topics
-        for one in topic.partitions
+        for partition in topic.partitions
     )
 
 
@@ -57,11 +57,11 @@ def _responses(results: list[ReassignmentResult]) -> list[responses.AlterPartiti
         {
             "name": topic,
             "partitions": [
-                {"partition_index": one.partition, "error_code": one.error_code, "error_message": one.error_message}
-                for one in group
+                {"partition_index": result.partition, "error_code": result.error_code, "error_message": result.error_message}
+                for result in group
             ],
         }
-        for topic, group in groupby(results, key=lambda one: one.topic)
+        for topic, group in groupby(results, key=lambda result: result.topic)
     ]
 
 

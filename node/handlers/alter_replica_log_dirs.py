@@ -19,7 +19,7 @@ def handle_alter_replica_log_dirs(
     services: RecordServices, call: Call[requests.AlterReplicaLogDirs]
 ) -> responses.AlterReplicaLogDirs:
     # If a partition is named several times, its last directory applies, as in Kafka.
-    wanted = {
+    target_dirs = {
         TopicPartition(topic.name, number): directory.path
         for directory in call.message.dirs
         for topic in directory.topics
@@ -27,7 +27,7 @@ def handle_alter_replica_log_dirs(
     }
     may_move = not services.authorizer.refuses(call.client, Operation.ALTER, ResourceType.CLUSTER)
     by_topic: dict[str, list[responses.AlterReplicaLogDirsResultPartition]] = {}
-    for tp, path in wanted.items():
+    for tp, path in target_dirs.items():
         code = _move(services, tp, path) if may_move else REFUSED
         by_topic.setdefault(tp.topic, []).append({"partition_index": tp.partition, "error_code": code})
     return {"results": [{"topic_name": name, "partitions": answers} for name, answers in by_topic.items()]}

@@ -28,8 +28,10 @@ async def handle_alter_user_scram_credentials(
     """Change SCRAM credentials, and return one result per user. As in Kafka, either all of a user's changes are made, or none."""
     changes: list[CredentialChange] = []
     results: dict[str, ItemResult] = {}
-    wishes = [(one.name, partial(_deletion, one)) for one in call.message.deletions]
-    for user, change_of in wishes + [(one.name, partial(_upsertion, one)) for one in call.message.upsertions]:
+    deletions = [(deletion.name, partial(_deletion, deletion)) for deletion in call.message.deletions]
+    for user, change_of in deletions + [
+        (upsertion.name, partial(_upsertion, upsertion)) for upsertion in call.message.upsertions
+    ]:
         try:
             changes.append(change_of())
         except ClusterError as error:
@@ -41,34 +43,36 @@ async def handle_alter_user_scram_credentials(
     return {"results": [_result(user, result) for user, result in results.items()]}
 
 
-def _deletion(wanted: requests.AlterUserScramCredentialsDeletion) -> CredentialChange:
+def _deletion(deletion: requests.AlterUserScramCredentialsDeletion) -> CredentialChange:
     """Convert a requested deletion to a credential change. Raises ClusterError for an unknown mechanism."""
-    return CredentialChange(wanted.name, _mechanism(wanted.mechanism), None)
+    return CredentialChange(deletion.name, _mechanism(deletion.mechanism), None)
 
 
-def _upsertion(wanted: requests.AlterUserScramCredentialsUpsertion) -> CredentialChange:
+def _upsertion(upsertion: requests.AlterUserScramCredentialsUpsertion) -> CredentialChange:
     """Derive the credential to store from a salted password, and return it as a credential change.
 
     Raises ClusterError for an unknown mechanism, or a wrong length of the salt or the salted password. The controller never sees
     the salted password, so it cannot check that.
     """
-    mechanism, salt, salted_password = _mechanism(wanted.mechanism), bytes(wanted.salt), bytes(wanted.salted_password)
+    mechanism = _mechanism(upsertion.mechanism)
+    salt = bytes(upsertion.salt)
+    salted_password = bytes(upsertion.salted_password)
     if len(salted_password) != digest_bytes(mechanism):
         message = f"a salted password of {len(salted_password)} bytes; {mechanism.sasl_name} has {digest_bytes(mechanism)}"
         raise ClusterError(ErrorCode.unacceptable_credential, message)
     if not 0 < len(salt) <= SALT_BYTES_MAX:
         message = f"a salt of {len(salt)} bytes; allowed are 1 to {SALT_BYTES_MAX}"
         raise ClusterError(ErrorCode.unacceptable_credential, message)
-    credential = credential_of(mechanism, salted_password, salt=salt, iterations=wanted.iterations)
-    return CredentialChange(wanted.name, mechanism, credential)
+    credential = credential_of(mechanism, salted_password, salt=salt, iterations=upsertion.iterations)
+    return CredentialChange(upsertion.name, mechanism, credential)
 
 
 def _mechanism(number: int) -> ScramMechanism:
     try:
         return ScramMechanism(number)
     except ValueError:
-        known = ", ".join(f"{one.value} ({one.sasl_name})" for one in ScramMechanism)
-        raise ClusterError(ErrorCode.unsupported_sasl_mechanism, f"SCRAM mechanism {number}; known are {known}") from None
+        supported = ", ".join(f"{mechanism.value} ({mechanism.sasl_name})" for mechanism in ScramMechanism)
+        raise ClusterError(ErrorCode.unsupported_sasl_mechanism, f"SCRAM mechanism {number}; known are {supported}") from None
 
 
 def _result(user: str, result: ItemResult) -> responses.AlterUserScramCredentialsResult:

@@ -30,11 +30,12 @@ def features_of(image: Image) -> tuple[Feature, ...]:
     """Return the cluster's features with their supported ranges and current levels, sorted by name."""
     own = Feature(FEATURE, SUPPORTED.least, SUPPORTED.most, image.level)
     share = Feature("share.version", 0, 2, 2 if image.level >= SHARE_GROUPS.level else 0)  # KIP-932; 2 adds dead-letter topics
-    return tuple(sorted((*FIXED, own, share), key=lambda one: one.name))
+    return tuple(sorted((*FIXED, own, share), key=lambda feature: feature.name))
 
 
 def handle_api_versions(services: ConnectionServices, call: Call[requests.ApiVersions | None]) -> Offered:
-    apis, epoch = services.api_versions, services.image.index
+    apis = services.api_versions
+    epoch = services.image.index
     if call.message is None:  # an unknown version: answered in v0, so that the client can choose another
         return ErrorCode.unsupported_version, apis
     message = call.message

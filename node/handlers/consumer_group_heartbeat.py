@@ -47,10 +47,11 @@ class VisibleTopics:
         self._last: tuple[object, tuple[str, ...], tuple[str, ...]] = (None, (), ())  # access rules, topics, visible topics
 
     def __call__(self, topics: tuple[str, ...]) -> tuple[str, ...]:
-        access, allows = self._authorizer.image().access, self._authorizer.allows
+        access = self._authorizer.image().access
+        allows = self._authorizer.allows
         if self._last[0] is not access or self._last[1] != topics:
-            found = tuple(name for name in topics if allows(self._client, Operation.DESCRIBE, ResourceType.TOPIC, name))
-            self._last = (access, topics, found)
+            visible = tuple(name for name in topics if allows(self._client, Operation.DESCRIBE, ResourceType.TOPIC, name))
+            self._last = (access, topics, visible)
         return self._last[2]
 
 

@@ -22,24 +22,24 @@ from .shared.timeouts import UNSTATED_S
 
 async def handle_create_acls(services: ControllerServices, call: Call[requests.CreateAcls]) -> responses.CreateAcls:
     results = [ItemResult()] * len(call.message.creations)
-    wanted: list[tuple[int, Acl]] = []
-    for place, creation in enumerate(call.message.creations):
+    indexed_acls: list[tuple[int, Acl]] = []
+    for index, creation in enumerate(call.message.creations):
         try:
-            wanted.append((place, acl_of(creation)))
+            indexed_acls.append((index, acl_of(creation)))
         except ClusterError as error:
-            results[place] = ItemResult(error.code, error.message)
+            results[index] = ItemResult(error.code, error.message)
     async for part, reply in decided(
         services,
-        wanted,
+        indexed_acls,
         lambda part: CreateAcls(tuple(acl for _, acl in part)),
         key=lambda item: item[0],
         weight=lambda item: 1 + text_weight(item[1].resource_name, item[1].principal),
         timeout_s=UNSTATED_S,
     ):
-        for (place, _), result in zip(part, item_results(reply, len(part)), strict=True):
-            results[place] = result
+        for (index, _), result in zip(part, item_results(reply, len(part)), strict=True):
+            results[index] = result
     await services.spread.reached_all()
-    return {"results": [{"error_code": one.error_code, "error_message": one.error_message} for one in results]}
+    return {"results": [{"error_code": result.error_code, "error_message": result.error_message} for result in results]}
 
 
 API = Api(key=ApiKey.CREATE_ACLS, versions=range(1, 4), handle=handle_create_acls, permissions=(ALTER_CLUSTER,), audited=True)

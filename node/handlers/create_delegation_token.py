@@ -27,7 +27,7 @@ async def handle_create_delegation_token(
         token = new_token(
             owner=owner,
             requester=str(call.client.principal),
-            renewers=tuple(f"{one.principal_type}:{one.principal_name}" for one in call.message.renewers),
+            renewers=tuple(f"{renewer.principal_type}:{renewer.principal_name}" for renewer in call.message.renewers),
             lifetime_ms=call.message.max_lifetime_ms,
             limits=lifetimes(services),
             now_ms=services.clock.wall_ms(),
@@ -53,8 +53,9 @@ def _owner(services: ControllerServices, call: Call[requests.CreateDelegationTok
     return owner
 
 
-def _response(token: DelegationToken, token_id: str, code: bytes, error_code: ErrorCode) -> responses.CreateDelegationToken:
-    owner, requester = type_and_name(token.owner), type_and_name(token.requester)
+def _response(token: DelegationToken, token_id: str, hmac: bytes, error_code: ErrorCode) -> responses.CreateDelegationToken:
+    owner = type_and_name(token.owner)
+    requester = type_and_name(token.requester)
     return {
         "error_code": error_code,
         "principal_type": owner[0],
@@ -65,7 +66,7 @@ def _response(token: DelegationToken, token_id: str, code: bytes, error_code: Er
         "expiry_timestamp_ms": token.expires_ms,
         "max_timestamp_ms": token.max_ms,
         "token_id": token_id,
-        "hmac": code,
+        "hmac": hmac,
     }
 
 

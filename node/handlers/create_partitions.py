@@ -38,8 +38,10 @@ async def handle_create_partitions(
             results += [_result(topic.name, reply.code, reply.message) for topic in topics]
         else:
             assert isinstance(reply, CreatePartitionsReply)
-            results += [_result(one.name, one.error_code, one.error_message) for one in reply.topics]
-            services.throttling.take_back_partitions(call, sum(counted[one.name] for one in reply.topics if one.error_code))
+            results += [_result(result.name, result.error_code, result.error_message) for result in reply.topics]
+            services.throttling.take_back_partitions(
+                call, sum(counted[result.name] for result in reply.topics if result.error_code)
+            )
     if not call.message.validate_only and any(result["error_code"] == ErrorCode.none for result in results):
         await services.spread.reached_all()
     return {"results": results}
@@ -49,10 +51,10 @@ def _admits(
     services: ControllerServices, call: Call[requests.CreatePartitions], counted: Counter[str], topic: NewPartitions
 ) -> bool:
     """Charge a topic's new partitions to the client's quota, note them in `counted`, and return whether they are allowed."""
-    present = services.image.topics.get(topic.name)
-    if call.message.validate_only or present is None:
+    existing = services.image.topics.get(topic.name)
+    if call.message.validate_only or existing is None:
         return True
-    count = max(0, topic.count - len(present.partitions))
+    count = max(0, topic.count - len(existing.partitions))
     is_admitted = services.throttling.may_change_partitions(call, count, is_strict=call.version >= STRICT_FROM)
     counted[topic.name] += count if is_admitted else 0
     return is_admitted
@@ -64,7 +66,7 @@ def _result(name: str, code: ErrorCode, message: str | None) -> responses.Create
 
 def _new_partitions(topic: requests.CreatePartitionsTopic) -> NewPartitions:
     assignments = topic.assignments
-    replicas = None if assignments is None else tuple(tuple(one.broker_ids) for one in assignments)
+    replicas = None if assignments is None else tuple(tuple(assignment.broker_ids) for assignment in assignments)
     return NewPartitions(name=topic.name, count=topic.count, assignments=replicas)
 
 

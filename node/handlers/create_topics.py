@@ -50,7 +50,9 @@ async def handle_create_topics(services: ControllerServices, call: Call[requests
     ):
         answers += _answers(services, call, topics, reply)
         if isinstance(reply, CreateTopicsReply):
-            services.throttling.take_back_partitions(call, sum(counted[one.name] for one in reply.topics if one.error_code))
+            services.throttling.take_back_partitions(
+                call, sum(counted[result.name] for result in reply.topics if result.error_code)
+            )
     if not call.message.validate_only and any(answer["error_code"] == ErrorCode.none for answer in answers):
         await services.spread.reached_all()
     return {"topics": answers}
@@ -86,12 +88,14 @@ def _answers(
         return [refused | {"name": topic.name} for topic in topics]
     assert isinstance(reply, CreateTopicsReply)
     configs = {topic.name: {entry.key: entry.value or "" for entry in topic.configs} for topic in topics}
-    return [_described(services, call, topic, configs[topic.name]) for topic in reply.topics]
+    return [_topic_entry(services, call, topic, configs[topic.name]) for topic in reply.topics]
 
 
 def _new_topic(topic: requests.CreateTopicsTopic, ignored: tuple[str, ...]) -> NewTopic:
     """Convert a topic of the request to the controller's form, without the settings named in `ignored`."""
-    assignments = tuple(PartitionAssignment(one.partition_index, tuple(one.broker_ids)) for one in topic.assignments)
+    assignments = tuple(
+        PartitionAssignment(assignment.partition_index, tuple(assignment.broker_ids)) for assignment in topic.assignments
+    )
     return NewTopic(
         name=topic.name,
         num_partitions=topic.num_partitions,
@@ -101,7 +105,7 @@ def _new_topic(topic: requests.CreateTopicsTopic, ignored: tuple[str, ...]) -> N
     )
 
 
-def _described(
+def _topic_entry(
     services: ControllerServices, call: Call[requests.CreateTopics], topic: CreatedTopic, configs: dict[str, str]
 ) -> responses.CreateTopicsTopic:
     """Return the response entry for a created or validated topic, with its settings if the client may describe them."""
@@ -118,8 +122,8 @@ def _described(
         code = ErrorCode.topic_authorization_failed
         return answer | {"topic_config_error_code": code, "num_partitions": -1, "replication_factor": -1, "configs": None}
     if topic.error_code is ErrorCode.none:
-        own = settings_of_new_topic(services.image, topic.name, configs, services.config.broker_defaults)
-        stored = services.image.topic_configs.get(topic.name, own)
+        initial = settings_of_new_topic(services.image, topic.name, configs, services.config.broker_defaults)
+        stored = services.image.topic_configs.get(topic.name, initial)
         image = replace(services.image, topic_configs=Map({topic.name: stored.update(configs)}))
         answer["configs"] = [
             {

@@ -19,28 +19,28 @@ from .shared.timeouts import UNSTATED_S
 
 async def handle_delete_acls(services: ControllerServices, call: Call[requests.DeleteAcls]) -> responses.DeleteAcls:
     results: list[responses.DeleteAclsFilterResult] = [{}] * len(call.message.filters)
-    wanted: list[tuple[int, AclFilter]] = []
-    for place, one in enumerate(call.message.filters):
+    indexed_filters: list[tuple[int, AclFilter]] = []
+    for index, requested in enumerate(call.message.filters):
         try:
-            wanted.append((place, filter_of(one)))
+            indexed_filters.append((index, filter_of(requested)))
         except ClusterError as error:
-            results[place] = _refused(error)
+            results[index] = _refused(error)
     # The controller compares each filter with each ACL.
     weight = 1 + PART_WEIGHT * len(services.image.access.acls) // DELETED_AT_ONCE_MAX
     async for part, reply in decided(
         services,
-        wanted,
-        lambda part: DeleteAcls(tuple(one for _, one in part)),
+        indexed_filters,
+        lambda part: DeleteAcls(tuple(acl_filter for _, acl_filter in part)),
         key=lambda item: item[0],
         weight=lambda _: weight,
         timeout_s=UNSTATED_S,
     ):
-        for number, (place, _) in enumerate(part):
+        for index_in_part, (index, _) in enumerate(part):
             if isinstance(reply, ClusterError):
-                results[place] = _refused(reply)
+                results[index] = _refused(reply)
             else:
                 assert isinstance(reply, DeleteAclsReply)
-                results[place] = _deleted(reply.filters[number])
+                results[index] = _deleted(reply.filters[index_in_part])
     await services.spread.reached_all()
     return {"filter_results": results}
 
@@ -49,9 +49,9 @@ def _refused(error: ClusterError) -> responses.DeleteAclsFilterResult:
     return {"error_code": error.code, "error_message": error.message, "matching_acls": []}
 
 
-def _deleted(found: DeletedAcls) -> responses.DeleteAclsFilterResult:
+def _deleted(deleted: DeletedAcls) -> responses.DeleteAclsFilterResult:
     """Return the response entry that lists the ACLs which one filter has deleted."""
-    return {"error_code": ErrorCode.none, "error_message": None, "matching_acls": list(map(_matching, found.acls))}
+    return {"error_code": ErrorCode.none, "error_message": None, "matching_acls": list(map(_matching, deleted.acls))}
 
 
 def _matching(acl: Acl) -> responses.DeleteAclsFilterResultMatchingAcl:

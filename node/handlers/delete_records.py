@@ -81,13 +81,16 @@ class Deletion:
         if self._partition is None:
             return True
         if self._partition.role is not Role.LEADER:
-            self._partition, self._error_code, self._low_watermark = None, ErrorCode.not_leader_or_follower, NO_OFFSET
+            self._partition = None
+            self._error_code = ErrorCode.not_leader_or_follower
+            self._low_watermark = NO_OFFSET
             return True
         low_watermark = self._partition.leader.low_watermark  # of the local logs
         self._low_watermark = min(low_watermark, self._partition.log_start_offset)
         if low_watermark < self._offset:
             return False
-        self._partition, self._error_code = None, ErrorCode.none
+        self._partition = None
+        self._error_code = ErrorCode.none
         return True
 
     def answer(self) -> responses.DeleteRecordsTopicPartition:
@@ -100,12 +103,16 @@ async def handle_delete_records(services: RecordServices, call: Call[requests.De
         (topic.name, [Deletion(TopicPartition(topic.name, wanted.partition_index), wanted.offset) for wanted in topic.partitions])
         for topic in call.message.topics
     ]
-    deletions = [deletion for _, of_topic in topics for deletion in of_topic]
+    deletions = [deletion for _, topic_deletions in topics for deletion in topic_deletions]
     deadline = asyncio.get_running_loop().time() + request_timeout_s(call)
     for deletion in deletions:
         await deletion.begin(services, deadline)
-    await _all_over(services, [deletion for deletion in deletions if not deletion.is_over()], deadline)
-    return {"topics": [{"name": name, "partitions": [one.answer() for one in of_topic]} for name, of_topic in topics]}
+    await _wait_for_deletions(services, [deletion for deletion in deletions if not deletion.is_over()], deadline)
+    return {
+        "topics": [
+            {"name": name, "partitions": [deletion.answer() for deletion in topic_deletions]} for name, topic_deletions in topics
+        ]
+    }
 
 
 async def _trim_remote(services: RecordServices, partition: Partition, offset: int, deadline: float) -> int:
@@ -123,17 +130,17 @@ async def _trim_remote(services: RecordServices, partition: Partition, offset: i
     return offset
 
 
-async def _all_over(services: RecordServices, pending: list[Deletion], deadline: float) -> None:
+async def _wait_for_deletions(services: RecordServices, pending: list[Deletion], deadline: float) -> None:
     """Wait until each deletion has a result, or until the deadline."""
     if not pending:
         return
-    left = dict.fromkeys(pending)
+    unfinished = dict.fromkeys(pending)
     done = asyncio.Event()
 
     def check(deletion: Deletion) -> None:
-        if deletion in left and deletion.is_over():
-            del left[deletion]
-            if not left:
+        if deletion in unfinished and deletion.is_over():
+            del unfinished[deletion]
+            if not unfinished:
                 done.set()
 
     checks = [(deletion.tp, lambda deletion=deletion: check(deletion)) for deletion in pending]

@@ -23,68 +23,72 @@ STRICT_FROM = 5  # the first version that is refused, not only throttled, if it 
 
 
 async def handle_delete_topics(services: ControllerServices, call: Call[requests.DeleteTopics]) -> responses.DeleteTopics:
-    named = Counter(_named(call))
-    meant = Counter(_meant(services, call, name, topic_id) for name, topic_id in named)
-    wanted, results = [], []
-    for (name, topic_id), times in named.items():
+    request_counts = Counter(_requested_topics(call))
+    key_counts = Counter(_topic_key(services, call, name, topic_id) for name, topic_id in request_counts)
+    references = []
+    results = []
+    for (name, topic_id), times in request_counts.items():
         try:
-            _check(name, topic_id, times, meant[_meant(services, call, name, topic_id)])
+            _check(name, topic_id, times, key_counts[_topic_key(services, call, name, topic_id)])
             if name is None:
                 _check_permission(services, call, topic_id)
-            wanted.append(TopicReference(name=name, topic_id=topic_id if name is None else None))
+            references.append(TopicReference(name=name, topic_id=topic_id if name is None else None))
         except ClusterError as error:
             results.append(_response(name, topic_id, error.code, error.message))
-    results += await _delete(services, call, tuple(wanted))
+    results += await _delete(services, call, tuple(references))
     if any(response["error_code"] == ErrorCode.none for response in results):
         await services.spread.reached_all()
     return {"responses": results}
 
 
 async def _delete(
-    services: ControllerServices, call: Call[requests.DeleteTopics], wanted: tuple[TopicReference, ...]
+    services: ControllerServices, call: Call[requests.DeleteTopics], references: tuple[TopicReference, ...]
 ) -> list[responses.DeleteTopicsResponse]:
     """Send the deletions of topics to the controller, and return each topic's result."""
     results = []
     async for topics, reply in decided(
         services,
-        wanted,
+        references,
         DeleteTopics,
-        key=lambda one: one,
+        key=lambda topic: topic,
         weight=lambda _: PARTITION_WEIGHT,
         timeout_s=request_timeout_s(call),
         admits=partial(_admits, services, call),
     ):
         if isinstance(reply, ClusterError):
-            results += [_response(one.name, one.topic_id, reply.code, reply.message) for one in topics]
+            results += [_response(topic.name, topic.topic_id, reply.code, reply.message) for topic in topics]
         else:
             assert isinstance(reply, DeleteTopicsReply)
-            results += [_response(one.name, one.topic_id, one.error_code, one.error_message) for one in reply.topics]
+            results += [
+                _response(result.name, result.topic_id, result.error_code, result.error_message) for result in reply.topics
+            ]
     return results
 
 
 def _admits(services: ControllerServices, call: Call[requests.DeleteTopics], topic: TopicReference) -> bool:
     """Charge a topic's partitions to the client's quota, and return whether the quota allows their deletion."""
     name = topic.name if topic.name is not None else services.image.topic_names.get(topic.topic_id or NO_TOPIC_ID, "")
-    present = services.image.topics.get(name)
-    count = 0 if present is None else len(present.partitions)
+    existing = services.image.topics.get(name)
+    count = 0 if existing is None else len(existing.partitions)
     return services.throttling.may_change_partitions(call, count, is_strict=call.version >= STRICT_FROM)
 
 
-def _named(call: Call[requests.DeleteTopics]) -> list[tuple[str | None, UUID]]:
+def _requested_topics(call: Call[requests.DeleteTopics]) -> list[tuple[str | None, UUID]]:
     """Return the (name, topic id) pair of each topic in the request, whatever its version."""
     if call.version < 6:
         return [(name, NO_TOPIC_ID) for name in call.message.topic_names]
     return [(topic.name, topic.topic_id) for topic in call.message.topics]
 
 
-def _meant(services: ControllerServices, call: Call[requests.DeleteTopics], name: str | None, topic_id: UUID) -> str | UUID:
+def _topic_key(services: ControllerServices, call: Call[requests.DeleteTopics], name: str | None, topic_id: UUID) -> str | UUID:
     """Return one key for a topic that is given by name or by id, to detect repeats: its name, or its id if no name is visible."""
     return name if name is not None else _visible_name(services, call, topic_id) or topic_id
 
 
 def _visible_name(services: ControllerServices, call: Call[requests.DeleteTopics], topic_id: UUID) -> str | None:
     """Return the name of the topic with this id, or None if it does not exist or the client may not see it."""
-    name, allows = services.image.topic_names.get(topic_id), services.authorizer.allows
+    name = services.image.topic_names.get(topic_id)
+    allows = services.authorizer.allows
     if name is None or allows(call.client, Operation.DESCRIBE, ResourceType.TOPIC, name):
         return name
     return name if allows(call.client, Operation.DELETE, ResourceType.CLUSTER) else None

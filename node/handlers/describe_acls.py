@@ -28,15 +28,15 @@ async def handle_describe_acls(services: Basics, call: Call[requests.DescribeAcl
     return {"error_code": ErrorCode.none, "error_message": None, "resources": resources}
 
 
-async def _by_resource(services: Basics, wanted: AclFilter) -> dict[Any, list[Acl]]:
+async def _by_resource(services: Basics, acl_filter: AclFilter) -> dict[Any, list[Acl]]:
     """Return the ACLs that match a filter, sorted and grouped by (resource type, pattern type, resource name)."""
-    found: dict[Any, list[Acl]] = {}
+    by_resource: dict[Any, list[Acl]] = {}
     async for acl in services.large_requests.turns(services.image.access.acls):
-        if is_selected(acl, wanted):
-            found.setdefault((acl.resource_type, acl.pattern_type, acl.resource_name), []).append(acl)
-    for of_resource in found.values():
-        of_resource.sort(key=ACL_ORDER)
-    return found
+        if is_selected(acl, acl_filter):
+            by_resource.setdefault((acl.resource_type, acl.pattern_type, acl.resource_name), []).append(acl)
+    for acls in by_resource.values():
+        acls.sort(key=ACL_ORDER)
+    return by_resource
 
 
 def _rule_fields(acl: Acl) -> responses.DescribeAclsResourceAcl:

@@ -24,7 +24,7 @@ Wanted = dict[str, str | None]  # field of QuotaEntity -> its name; None: any
 
 def handle_describe_client_quotas(services: Basics, call: Call[requests.DescribeClientQuotas]) -> responses.DescribeClientQuotas:
     try:
-        wanted = _wanted(call.message.components)
+        wanted = _parse_filter(call.message.components)
     except ClusterError as error:
         return {"error_code": error.code, "error_message": error.message, "entries": None}
     quotas = services.image.access.quotas
@@ -41,27 +41,28 @@ def _values(limits: Mapping[str, float]) -> list[responses.DescribeClientQuotasE
 
 def _is_selected(entity: QuotaEntity, wanted: Wanted, *, is_strict: bool) -> bool:
     """Return whether a quota entity matches a filter. With `is_strict` it must have no types beyond the filter's."""
-    held = {field: name for field in FIELDS.values() if (name := getattr(entity, field)) is not None}
-    if is_strict and held.keys() != wanted.keys():
+    names = {field: name for field in FIELDS.values() if (name := getattr(entity, field)) is not None}
+    if is_strict and names.keys() != wanted.keys():
         return False
-    return all(field in held and name in (None, held[field]) for field, name in wanted.items())
+    return all(field in names and name in (None, names[field]) for field, name in wanted.items())
 
 
-def _wanted(components: Sequence[requests.DescribeClientQuotasComponent]) -> Wanted:
+def _parse_filter(components: Sequence[requests.DescribeClientQuotasComponent]) -> Wanted:
     """Convert the components of a quota filter to the required name for each entity field.
 
     Raises INVALID_REQUEST, or UNSUPPORTED_VERSION for a type that has no quotas.
     """
     wanted: Wanted = {}
-    for one in components:
-        kind, field = one.entity_type, FIELDS.get(one.entity_type)
+    for component in components:
+        kind = component.entity_type
+        field = FIELDS.get(component.entity_type)
         if not kind:
             raise ClusterError(ErrorCode.invalid_request, "a filter for an entity without a type")
         if field is None:
             raise ClusterError(ErrorCode.unsupported_version, f"{kind!r} has no quotas; allowed are {', '.join(FIELDS)}")
         if field in wanted:
             raise ClusterError(ErrorCode.invalid_request, f"the filter has two components for {kind}")
-        wanted[field] = _wanted_name(kind, one.match_type, one.match)
+        wanted[field] = _wanted_name(kind, component.match_type, component.match)
     if "ip" in wanted and len(wanted) > 1:
         raise ClusterError(ErrorCode.invalid_request, "a filter for an ip together with a user or client-id; it must stand alone")
     return wanted

@@ -15,11 +15,12 @@ BROKERS, CONTROLLERS = 1, 2
 
 
 def handle_describe_cluster(services: Basics, call: Call[requests.DescribeCluster]) -> responses.DescribeCluster:
-    message, image = call.message, services.image
+    message = call.message
+    image = services.image
     if call.version >= 1 and message.endpoint_type != BROKERS:
-        known = message.endpoint_type == CONTROLLERS
+        is_known_type = message.endpoint_type == CONTROLLERS
         return {
-            "error_code": ErrorCode.mismatched_endpoint_type if known else ErrorCode.unsupported_endpoint_type,
+            "error_code": ErrorCode.mismatched_endpoint_type if is_known_type else ErrorCode.unsupported_endpoint_type,
             "error_message": f"endpoint type {message.endpoint_type}; only brokers ({BROKERS}) are described here",
         }
     with_fenced = call.version >= 2 and message.include_fenced_brokers

@@ -53,7 +53,9 @@ async def _answer(
 
 def _describe(services: Services, client: Client, resource: requests.DescribeConfigsResource) -> list[ConfigDescription]:
     """Return the requested settings of one resource, according to its type. Raises ClusterError."""
-    image, defaults, name = services.image, services.config.broker_defaults, resource.resource_name
+    image = services.image
+    defaults = services.config.broker_defaults
+    name = resource.resource_name
     names = resource.configuration_keys or None  # Kafka takes an empty list like null: all
     if resource.resource_type == TOPIC:
         check_name(name)
@@ -92,7 +94,8 @@ def _entry(call: Call[requests.DescribeConfigs], entry: ConfigDescription) -> re
         "config_source": entry.source,
         "is_sensitive": entry.sensitive,
         "synonyms": [
-            {"name": one.name, "value": None if entry.sensitive else one.value, "source": one.source} for one in synonyms
+            {"name": synonym.name, "value": None if entry.sensitive else synonym.value, "source": synonym.source}
+            for synonym in synonyms
         ],
         "config_type": entry.type,
         "documentation": (entry.documentation or None) if call.message.include_documentation else None,

@@ -27,8 +27,10 @@ async def handle_describe_delegation_token(
         secret = require_tokens(services, call.client)
     except ClusterError as error:
         return {"error_code": error.code, "tokens": []}
-    named = call.message.owners
-    owners = None if named is None else {f"{one.principal_type}:{one.principal_name}" for one in named}
+    requested_owners = call.message.owners
+    owners = (
+        None if requested_owners is None else {f"{owner.principal_type}:{owner.principal_name}" for owner in requested_owners}
+    )
     described = []
     async for token_id, token in services.large_requests.turns(
         sorted(services.image.access.tokens.items(), key=lambda item: item[0])
@@ -47,9 +49,10 @@ def _may_see(services: ControllerServices, client: Client, token_id: str, token:
     )
 
 
-def _described(token_id: str, token: DelegationToken, code: bytes) -> responses.DescribeDelegationTokenToken:
+def _described(token_id: str, token: DelegationToken, hmac: bytes) -> responses.DescribeDelegationTokenToken:
     """Return the response entry for a delegation token, with the given HMAC."""
-    owner, requester = type_and_name(token.owner), type_and_name(token.requester)
+    owner = type_and_name(token.owner)
+    requester = type_and_name(token.requester)
     return {
         "principal_type": owner[0],
         "principal_name": owner[1],
@@ -59,7 +62,7 @@ def _described(token_id: str, token: DelegationToken, code: bytes) -> responses.
         "expiry_timestamp": token.expires_ms,
         "max_timestamp": token.max_ms,
         "token_id": token_id,
-        "hmac": code,
+        "hmac": hmac,
         "renewers": [{"principal_type": kind, "principal_name": name} for kind, name in map(type_and_name, token.renewers)],
     }
 

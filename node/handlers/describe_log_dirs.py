@@ -19,20 +19,20 @@ def handle_describe_log_dirs(services: RecordServices, call: Call[requests.Descr
     directory: responses.DescribeLogDirsResult = {
         "error_code": ErrorCode.none,
         "log_dir": services.config.data_dir,
-        "topics": _topics(_wanted(services, call.message.topics)),
+        "topics": _topics(_requested_replicas(services, call.message.topics)),
         "total_bytes": services.space.total,
         "usable_bytes": services.space.usable,
     }
     return {"results": [directory]}
 
 
-def _wanted(services: RecordServices, topics: Iterable[requests.DescribeLogDirsTopic] | None) -> list[Partition]:
+def _requested_replicas(services: RecordServices, topics: Iterable[requests.DescribeLogDirsTopic] | None) -> list[Partition]:
     """Return the requested partitions that have a replica on this node, sorted. If `topics` is None, return all of them."""
-    here = sorted(services.replicas.partitions.items())
+    local = sorted(services.replicas.partitions.items())
     if topics is None:
-        return [partition for _, partition in here]
+        return [partition for _, partition in local]
     named = {(topic.topic, number) for topic in topics for number in topic.partitions}
-    return [partition for tp, partition in here if tp in named]
+    return [partition for tp, partition in local if tp in named]
 
 
 def _topics(partitions: Iterable[Partition]) -> list[responses.DescribeLogDirsResultTopic]:

@@ -26,7 +26,9 @@ UNKNOWN = -1
 async def handle_describe_quorum(services: ControllerServices, call: Call[requests.DescribeQuorum]) -> responses.DescribeQuorum:
     check_not_outdated(services)
     topics = call.message.topics
-    if [(topic.topic_name, [one.partition_index for one in topic.partitions]) for topic in topics] != [(TOPIC, [PARTITION])]:
+    if [(topic.topic_name, [partition.partition_index for partition in topic.partitions]) for topic in topics] != [
+        (TOPIC, [PARTITION])
+    ]:
         return {"topics": [_unknown(topic) for topic in topics], "nodes": []}
     try:
         state = await services.quorum.state(timeout_s=TIMEOUT_S if services.session.is_fresh else LOST_TIMEOUT_S)
@@ -44,30 +46,32 @@ def _unknown(topic: requests.DescribeQuorumTopic) -> responses.DescribeQuorumTop
     }
     return {
         "topic_name": topic.topic_name,
-        "partitions": [refused | {"partition_index": one.partition_index} for one in topic.partitions],
+        "partitions": [refused | {"partition_index": partition.partition_index} for partition in topic.partitions],
     }
 
 
 def _describe(services: ControllerServices, state: QuorumState) -> responses.DescribeQuorumTopicPartition:
     """Describe the quorum as a Kafka partition, with its leader, high watermark, voters and observers."""
-    end = max(voter.last_index for voter in state.voters)
+    last_index = max(voter.last_index for voter in state.voters)
     voters = [voter for voter in state.voters if voter.counts]
-    known = {voter.node_id for voter in state.voters}
+    member_ids = {voter.node_id for voter in state.voters}
     now_ms = services.clock.wall_ms()
     brokers = services.image.brokers
     observers = [voter for voter in state.voters if not voter.counts]
-    observers += [VoterState(node, 0) for node in sorted(brokers) if node not in known]
+    observers += [VoterState(node, 0) for node in sorted(brokers) if node not in member_ids]
     return {
         "partition_index": PARTITION,
         "leader_id": state.leader,
         "leader_epoch": state.term,
         "high_watermark": state.commit_index + 1,
-        "current_voters": [_replica(voter, brokers.get(voter.node_id), end, now_ms) for voter in voters],
-        "observers": [_replica(observer, brokers.get(observer.node_id), end, now_ms) for observer in observers],
+        "current_voters": [_replica(voter, brokers.get(voter.node_id), last_index, now_ms) for voter in voters],
+        "observers": [_replica(observer, brokers.get(observer.node_id), last_index, now_ms) for observer in observers],
     }
 
 
-def _replica(replica: VoterState, broker: Broker | None, end: int, now_ms: int) -> responses.DescribeQuorumTopicPartitionObserver:
+def _replica(
+    replica: VoterState, broker: Broker | None, last_index: int, now_ms: int
+) -> responses.DescribeQuorumTopicPartitionObserver:
     """Return the response entry for one voter or observer, with its progress in the metadata log.
 
     The log end offset is the index after its last entry. It is unknown for an observer that does not keep the log.
@@ -78,17 +82,17 @@ def _replica(replica: VoterState, broker: Broker | None, end: int, now_ms: int) 
         "replica_directory_id": replica.storage_id if replica.storage_id != NO_STORAGE else registered,
         "log_end_offset": replica.last_index + 1 if replica.last_index else UNKNOWN,
         "last_fetch_timestamp": UNKNOWN,
-        "last_caught_up_timestamp": now_ms if replica.last_index == end else UNKNOWN,
+        "last_caught_up_timestamp": now_ms if replica.last_index == last_index else UNKNOWN,
     }
 
 
 def _nodes(services: ControllerServices, state: QuorumState) -> list[responses.DescribeQuorumNode]:
     """Return the id and the address of each voter whose address this node knows."""
     voters = [voter.node_id for voter in state.voters if voter.is_voter]
-    known = [(node, address) for node in voters if (address := services.quorum.addresses.of(node)) is not None]
+    addresses = [(node, address) for node in voters if (address := services.quorum.addresses.of(node)) is not None]
     return [
         {"node_id": node, "listeners": [{"name": "CONTROLLER", "host": address.host, "port": address.port}]}
-        for node, address in known
+        for node, address in addresses
     ]
 
 

@@ -32,22 +32,22 @@ async def _group(
     """Return the start offsets and the lag of one share group: for the requested topics, or else for all visible ones."""
     try:
         check_group_id(group.group_id)
-        found = await services.shares.inspections.inspect(group.group_id)
+        positions = await services.shares.inspections.inspect(group.group_id)
     except ClusterError as error:
         if error.code is not ErrorCode.group_id_not_found:  # a missing group has no offsets, as in Kafka
             return {"group_id": group.group_id, "error_code": error.code, "error_message": error.message}
-        found = {}
+        positions = {}
     wanted: dict[str, list[int]] = {}
     for topic in group.topics or ():
         wanted.setdefault(topic.topic_name, []).extend(topic.partitions)
-    for tp in found if group.topics is None else ():
+    for tp in positions if group.topics is None else ():
         if may_describe(services, call, ResourceType.TOPIC, tp.topic):
             wanted.setdefault(tp.topic, []).append(tp.partition)
-    return {"group_id": group.group_id, "topics": [_topic(services, call, *item, found) for item in wanted.items()]}
+    return {"group_id": group.group_id, "topics": [_topic(services, call, *item, positions) for item in wanted.items()]}
 
 
 def _topic(
-    services: ShareServices, call: Requested, name: str, indexes: list[int], found: dict[TopicPartition, Inspected]
+    services: ShareServices, call: Requested, name: str, indexes: list[int], positions: dict[TopicPartition, Inspected]
 ) -> responses.DescribeShareGroupOffsetsGroupTopic:
     """Return a share group's start offsets and lag in the given partitions of a topic, or an authorization error for each."""
     if services.authorizer.refuses(call.client, Operation.DESCRIBE, ResourceType.TOPIC, name):
@@ -61,7 +61,7 @@ def _topic(
     return {
         "topic_name": name,
         "topic_id": NO_TOPIC_ID if topic is None else topic.topic_id,
-        "partitions": [_partition(index, found.get(TopicPartition(name, index), NOT_BEGUN)) for index in indexes],
+        "partitions": [_partition(index, positions.get(TopicPartition(name, index), NOT_BEGUN)) for index in indexes],
     }
 
 

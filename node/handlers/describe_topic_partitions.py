@@ -25,7 +25,8 @@ PAGE_PARTITIONS_MAX = 2_000
 async def handle_describe_topic_partitions(
     services: Basics, call: Call[requests.DescribeTopicPartitions]
 ) -> responses.DescribeTopicPartitions:
-    message, image = call.message, services.image
+    message = call.message
+    image = services.image
     cursor = message.cursor
     first_topic, first_partition = ("", 0) if cursor is None else (cursor.topic_name, cursor.partition_index)
     named = {topic.name for topic in message.topics}
@@ -46,8 +47,8 @@ async def handle_describe_topic_partitions(
         if not topic["error_code"]:
             topic["topic_authorized_operations"] = authorized_operations(services, call, ResourceType.TOPIC, topic["name"] or "")
     if named:
-        end = page["next_cursor"]
-        hidden = [name for name in names if name not in visible and (end is None or name < end["topic_name"])]
+        next_cursor = page["next_cursor"]
+        hidden = [name for name in names if name not in visible and (next_cursor is None or name < next_cursor["topic_name"])]
         page["topics"] = [*page["topics"], *[_refused(name, ErrorCode.topic_authorization_failed) for name in hidden]]
     return page
 

@@ -30,14 +30,16 @@ async def _describe(
     """Return the state of one transaction, without the topics that the client may not describe, or an error entry."""
     try:
         check_transactional_id(transactional_id)
-        led = services.transactions.led_by_us(transactional_id)
-        outcome = await led.submit(replying(lambda shard: shard.describe(transactional_id)), logs=False)
+        led_shard = services.transactions.led_by_us(transactional_id)
+        outcome = await led_shard.submit(replying(lambda shard: shard.describe(transactional_id)), logs=False)
     except ClusterError as error:
         outcome = error
     if isinstance(outcome, ClusterError):
         return {"error_code": outcome.code, "transactional_id": transactional_id, "transaction_state": "", "topics": []}
     state = cast(responses.DescribeTransactionsTransactionState, outcome)
-    return state | {"topics": [one for one in state["topics"] if may_describe(services, call, ResourceType.TOPIC, one["topic"])]}
+    return state | {
+        "topics": [topic for topic in state["topics"] if may_describe(services, call, ResourceType.TOPIC, topic["topic"])]
+    }
 
 
 API = Api(

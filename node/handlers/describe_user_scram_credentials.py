@@ -22,21 +22,25 @@ def handle_describe_user_scram_credentials(
     times_named = Counter(user.name for user in call.message.users or ())
     results = []
     for user in times_named or sorted({user for user, _ in credentials}):
-        held = [(one, credentials[user, one].iterations) for one in ScramMechanism if (user, one) in credentials]
+        mechanisms = [
+            (mechanism, credentials[user, mechanism].iterations)
+            for mechanism in ScramMechanism
+            if (user, mechanism) in credentials
+        ]
         if times_named[user] > 1:
             results.append(_result(user, (), ErrorCode.duplicate_resource, f"{user!r} is named {times_named[user]} times"))
-        elif not held:
+        elif not mechanisms:
             results.append(_result(user, (), ErrorCode.resource_not_found, f"{user!r} has no SCRAM credential"))
         else:
-            results.append(_result(user, held))
+            results.append(_result(user, mechanisms))
     return {"error_code": ErrorCode.none, "error_message": None, "results": results}
 
 
 def _result(
-    user: str, held: Iterable[tuple[ScramMechanism, int]], code: ErrorCode = ErrorCode.none, message: str | None = None
+    user: str, mechanisms: Iterable[tuple[ScramMechanism, int]], code: ErrorCode = ErrorCode.none, message: str | None = None
 ) -> responses.DescribeUserScramCredentialsResult:
     infos: list[responses.DescribeUserScramCredentialsResultCredentialInfo] = [
-        {"mechanism": mechanism, "iterations": iterations} for mechanism, iterations in held
+        {"mechanism": mechanism, "iterations": iterations} for mechanism, iterations in mechanisms
     ]
     return {"user": user, "error_code": code, "error_message": message, "credential_infos": infos}
 

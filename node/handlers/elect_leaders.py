@@ -23,7 +23,8 @@ ALL = ("", -1)  # null in the request: all partitions
 async def handle_elect_leaders(services: ControllerServices, call: Call[requests.ElectLeaders]) -> responses.ElectLeaders:
     named = call.message.topic_partitions
     wanted = [(topic.topic, partition) for topic in named or () for partition in topic.partitions]
-    code, results = ErrorCode.none, []
+    code = ErrorCode.none
+    results = []
     kind = call.message.election_type if call.version >= 1 else PREFERRED
     if kind not in (PREFERRED, UNCLEAN):
         error = ClusterError(ErrorCode.invalid_request, f"election type {kind}; allowed are {PREFERRED} and {UNCLEAN}")
@@ -32,7 +33,7 @@ async def handle_elect_leaders(services: ControllerServices, call: Call[requests
         services,
         wanted if named is not None else [ALL],
         lambda part: ElectLeaders(preferred=kind == PREFERRED, partitions=None if named is None else _by_topic(part)),
-        key=lambda one: one,
+        key=lambda tp: tp,
         timeout_s=request_timeout_s(call),
     ):
         if isinstance(reply, ClusterError):
@@ -47,7 +48,7 @@ async def handle_elect_leaders(services: ControllerServices, call: Call[requests
 def _by_topic(partitions: Iterable[tuple[str, int]]) -> tuple[TopicPartitions, ...]:
     return tuple(
         TopicPartitions(topic, tuple(partition for _, partition in group))
-        for topic, group in groupby(partitions, key=lambda one: one[0])
+        for topic, group in groupby(partitions, key=lambda tp: tp[0])
     )
 
 
@@ -64,10 +65,11 @@ def _results(results: Iterable[ElectionResult]) -> list[responses.ElectLeadersRe
         {
             "topic": topic,
             "partition_result": [
-                {"partition_id": one.partition, "error_code": one.error_code, "error_message": one.error_message} for one in group
+                {"partition_id": result.partition, "error_code": result.error_code, "error_message": result.error_message}
+                for result in group
             ],
         }
-        for topic, group in groupby(results, key=lambda one: one.topic)
+        for topic, group in groupby(results, key=lambda result: result.topic)
     ]
 
 

@@ -19,8 +19,8 @@ async def handle_expire_delegation_token(
     now_ms = services.clock.wall_ms()
     try:
         secret = require_tokens(services, call.client)
-        token_id, held = find(services.image.access.tokens, secret, call.message.hmac)
-        token = expiring(held, by=str(call.client.principal), period_ms=call.message.expiry_time_period_ms, now_ms=now_ms)
+        token_id, current = find(services.image.access.tokens, secret, call.message.hmac)
+        token = expiring(current, by=str(call.client.principal), period_ms=call.message.expiry_time_period_ms, now_ms=now_ms)
         await change(services, PutToken(token_id, token) if token is not None else DeleteTokens((token_id,)))
     except ClusterError as error:
         return {"error_code": error.code, "expiry_timestamp_ms": -1}

@@ -148,7 +148,9 @@ def _refused(request: FetchRequest, code: ErrorCode) -> FetchResponse:
     """
     topics = tuple(
         FetchedTopic(
-            topic.name, topic.topic_id, tuple(FetchedPartition(one.partition, error_code=code) for one in topic.partitions)
+            topic.name,
+            topic.topic_id,
+            tuple(FetchedPartition(partition.partition, error_code=code) for partition in topic.partitions),
         )
         for topic in request.topics
     )
@@ -206,7 +208,7 @@ class Fetch:
         bytes_max = min(self._request.max_bytes, services.config.fetch_bytes_max)
         self._bytes_max = services.throttling.fetch_bytes_max(call, bytes_max)
         # The response is sent when it has this many bytes, so the number must not exceed the response's limit.
-        self._enough = min(self._request.min_bytes, self._bytes_max)
+        self._min_bytes = min(self._request.min_bytes, self._bytes_max)
         self._prefetched = Prefetched()
         self._placeholders = Placeholders(for_old_client=call.version < SKIPS_CONTROL_FROM) if _gets_placeholders(call) else None
         self._with_entries = self._placeholders is None and _is_of_mirror(call)
@@ -220,7 +222,7 @@ class Fetch:
 
     def is_enough(self, attempt: Attempt) -> bool:
         """Return whether an attempt can be sent as the response without waiting for more records."""
-        return attempt.is_ready(self._enough) or not self._items
+        return attempt.is_ready(self._min_bytes) or not self._items
 
     def attempt(self) -> Attempt:
         """Read each requested partition once, without waiting."""
@@ -243,28 +245,31 @@ class Fetch:
         attempt = await self._attempt_until(deadline, places)
         return await large.run(partial(self._response, attempt.reads, self._conclude(attempt)))
 
-    async def _attempt_until(self, deadline: float, places: Places) -> Attempt:
+    async def _attempt_until(self, deadline: float, misses: Places) -> Attempt:
         """Read the partitions again after each change, until there is enough data or the deadline has passed. Return the last
         attempt.
 
         If the client wants more than one byte, the pauses between attempts double up to PAUSE_MAX_S, because each attempt reads
         everything again and may still find too little.
         """
-        progress, now = asyncio.Event(), asyncio.get_running_loop().time
-        pause_s, is_last = PAUSE_MAX_S if self.is_large else PAUSE_MIN_S, False
-        cold_rounds, remote_deadline = 0, max(deadline, now() + REMOTE_WAIT_S)
+        progress = asyncio.Event()
+        now = asyncio.get_running_loop().time
+        pause_s = PAUSE_MAX_S if self.is_large else PAUSE_MIN_S
+        is_last = False
+        cold_rounds = 0
+        remote_deadline = max(deadline, now() + REMOTE_WAIT_S)
         self._subscribe(progress)
         try:
             while True:
-                if places:
+                if misses:
                     cold_rounds += 1
-                    is_prefetched = await self._services.cold_reads.prefetch(places.values(), self._prefetched)
+                    is_prefetched = await self._services.cold_reads.prefetch(misses.values(), self._prefetched)
                     is_last |= not is_prefetched or now() >= deadline + COLD_WAIT_MAX_S
                 progress.clear()
                 attempt = await self._attempt_in_turns()
-                places = attempt.miss
+                misses = attempt.miss
                 is_worth_more = not cold_rounds or (attempt.has_unread and cold_rounds < COLD_ROUNDS)
-                if places and not is_last and (is_worth_more or not self.is_enough(attempt)):
+                if misses and not is_last and (is_worth_more or not self.is_enough(attempt)):
                     del attempt
                     continue
                 until = remote_deadline if attempt.is_arriving and not attempt.size else deadline
@@ -272,7 +277,7 @@ class Fetch:
                     return attempt
                 del attempt  # records that are not enough are not kept during the wait
                 is_last = not await wait_at_most(progress, until - now())
-                if self._enough > 1 and not is_last:
+                if self._min_bytes > 1 and not is_last:
                     await sleep(min(pause_s, deadline - now()))
                     pause_s = min(PAUSE_MAX_S, 2 * pause_s)
         finally:
@@ -335,11 +340,12 @@ class Fetch:
         read = Read(item, self._tp(item))
         try:
             read.result = self._read_partition(read, limit if attempt.size or attempt.miss else max(1, limit))
-            if (place := read.result.miss) is not None and place.arrival is not None:
+            miss = read.result.miss
+            if miss is not None and miss.arrival is not None:
                 attempt.is_arriving = True
-            elif place is not None:
-                attempt.miss[read.tp] = place
-                attempt.room -= place.size
+            elif miss is not None:
+                attempt.miss[read.tp] = miss
+                attempt.room -= miss.size
                 attempt.has_unread |= not read.size
             elif read.result.next_offset < self._end_of(read.result) and (read.size or attempt.size):
                 attempt.has_backlog = True
@@ -357,7 +363,8 @@ class Fetch:
 
         If the client should use a closer replica, this sets `read.replica` and returns only the watermarks.
         """
-        services, item = self._services, read.item
+        services = self._services
+        item = read.item
         if not read.tp.topic and item.topic is None:
             raise ClusterError(ErrorCode.unknown_topic_id, f"there is no topic with id {item.topic_id}")
         if services.authorizer.is_enforced and services.authorizer.refuses(
@@ -368,7 +375,7 @@ class Fetch:
         if item.topic is None and partition.topic_id != item.topic_id:
             raise ClusterError(ErrorCode.inconsistent_topic_id, f"{read.tp} has id {partition.topic_id}, not {item.topic_id}")
         try:
-            read.replica = self._closer_than(partition, item)
+            read.replica = self._closer_replica(partition, item)
             if read.replica is not None:
                 return partition.reader.watermarks()
             check_not_behind(services, partition, offset=item.wanted.fetch_offset, epoch=item.wanted.last_fetched_epoch)
@@ -386,7 +393,7 @@ class Fetch:
             services.replicas.effects.perform(partition)  # the read may have found damage
             raise
 
-    def _closer_than(self, partition: Partition, item: WantedPartition) -> int | None:
+    def _closer_replica(self, partition: Partition, item: WantedPartition) -> int | None:
         """Return the follower in the client's rack from which it should read instead of this leader, or None."""
         if self._rack is None or partition.role is not Role.LEADER:
             return None
@@ -443,7 +450,8 @@ class Fetch:
 
     def _fetched(self, read: Read) -> FetchedPartition:
         """Convert the result of reading one partition to its entry in the response."""
-        index, result = read.item.wanted.partition, read.result
+        index = read.item.wanted.partition
+        result = read.result
         if read.error is not None:
             code = read.error.code
             hint = leader_hint(self._services.image, read.tp, code)
@@ -474,7 +482,7 @@ class Fetch:
         if self._request.isolation_level != READ_COMMITTED:
             return None
         aborted = in_order_of_records(result.aborted, result.buffers)
-        return tuple([AbortedTransaction(one.producer_id, one.first_offset) for one in aborted])
+        return tuple([AbortedTransaction(transaction.producer_id, transaction.first_offset) for transaction in aborted])
 
 
 class WatchingFetch(Fetch):
@@ -508,11 +516,12 @@ class RepeatedFetch(WatchingFetch):
         self._last = last
 
     def is_enough(self, attempt: Attempt) -> bool:
-        return attempt.is_ready(self._enough)
+        return attempt.is_ready(self._min_bytes)
 
     def attempt(self) -> Attempt:
         """Read the partitions that may have changed, and cache the answers of those that are idle."""
-        attempt, last = self._new_attempt(), self._last
+        attempt = self._new_attempt()
+        last = self._last
         for item in last.changed:
             read = self._read(attempt, item)
             last.watch(item, read.tp)
@@ -536,7 +545,7 @@ class SessionFetch(WatchingFetch):
         self._epoch = session.epoch
 
     def is_enough(self, attempt: Attempt) -> bool:
-        return attempt.is_ready(self._enough) or self._session.refusal(self._epoch) is not None
+        return attempt.is_ready(self._min_bytes) or self._session.refusal(self._epoch) is not None
 
     def attempt(self) -> Attempt:
         """Read the partitions that may have changed, and keep only the results that must be sent to the client."""

@@ -32,8 +32,8 @@ async def handle_find_coordinator(
     await services.failure_detector.settled()  # otherwise a client whose coordinator has just died would be sent to it again
     if call.version < MANY_KEYS_VERSION:
         return await _find(services, call, message.key, all_is_well="NONE")  # Kafka's message for success
-    found = {key: await _find(services, call, key, all_is_well="") for key in message.coordinator_keys}
-    return {"coordinators": [{"key": key, **body} for key, body in found.items()]}
+    coordinators = {key: await _find(services, call, key, all_is_well="") for key in message.coordinator_keys}
+    return {"coordinators": [{"key": key, **body} for key, body in coordinators.items()]}
 
 
 async def _find(

@@ -16,17 +16,17 @@ NO_CLIENT_ID = NO_TOPIC_ID  # both are the zero UUID
 def handle_get_telemetry_subscriptions(
     services: ConnectionServices, call: Call[requests.GetTelemetrySubscriptions]
 ) -> responses.GetTelemetrySubscriptions:
-    known = call.message.client_instance_id
-    instance_id = services.new_uuid() if known == NO_CLIENT_ID else known
-    wanted = services.client_metrics.wanted(services.image, selectors_of(call.client, call.client_id, instance_id))
+    requested_id = call.message.client_instance_id
+    instance_id = services.new_uuid() if requested_id == NO_CLIENT_ID else requested_id
+    subscription = services.client_metrics.wanted(services.image, selectors_of(call.client, call.client_id, instance_id))
     return {
         "client_instance_id": instance_id,
-        "subscription_id": wanted.id,
+        "subscription_id": subscription.id,
         "accepted_compression_types": [Compression.ZSTD, Compression.LZ4, Compression.GZIP, Compression.SNAPPY],
-        "push_interval_ms": wanted.interval_ms,
+        "push_interval_ms": subscription.interval_ms,
         "telemetry_max_bytes": PUSH_BYTES_MAX,
         "delta_temporality": True,
-        "requested_metrics": list(wanted.metrics),
+        "requested_metrics": list(subscription.metrics),
     }
 
 

@@ -28,7 +28,7 @@ def _change(config: requests.IncrementalAlterConfigsResourceConfig) -> ConfigCha
     try:
         operation = ConfigOperation(config.config_operation)
     except ValueError:
-        allowed = ", ".join(f"{one.value} {one.name}" for one in ConfigOperation)
+        allowed = ", ".join(f"{valid.value} {valid.name}" for valid in ConfigOperation)
         raise ClusterError(
             ErrorCode.invalid_request, f"operation {config.config_operation} on {config.name}; allowed are {allowed}"
         ) from None

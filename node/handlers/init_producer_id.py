@@ -38,17 +38,19 @@ async def handle_init_producer_id(services: CoordinatorServices, call: Call[requ
 
 def _may_write(services: CoordinatorServices, call: Call[requests.InitProducerId]) -> bool:
     """Return whether the client may be an idempotent producer: it needs WRITE on some topic (KIP-679), or IDEMPOTENT_WRITE."""
-    allowed = services.authorizer
-    return allowed.allows_any(call.client, Operation.WRITE, ResourceType.TOPIC) or not allowed.refuses(
+    authorizer = services.authorizer
+    return authorizer.allows_any(call.client, Operation.WRITE, ResourceType.TOPIC) or not authorizer.refuses(
         call.client, Operation.IDEMPOTENT_WRITE, ResourceType.CLUSTER
     )
 
 
-async def _begin(services: CoordinatorServices, call: Call[requests.InitProducerId], name: str) -> responses.InitProducerId:
+async def _begin(
+    services: CoordinatorServices, call: Call[requests.InitProducerId], transactional_id: str
+) -> responses.InitProducerId:
     """Get the producer id and the next epoch of a transactional id from its coordinator, and return them as the response."""
     message = call.message
     expected = Producer(message.producer_id, message.producer_epoch) if message.producer_id >= 0 else None
-    outcome = await services.transactions.init_producer(name, message.transaction_timeout_ms, expected)
+    outcome = await services.transactions.init_producer(transactional_id, message.transaction_timeout_ms, expected)
     if isinstance(outcome, ClusterError):
         return _refusal(code_for(outcome.code, knows_fenced=call.version >= FENCED_VERSION))
     return cast(responses.InitProducerId, outcome) if "producer_id" in outcome else _refusal(outcome["error_code"])

@@ -30,7 +30,7 @@ def _removes_others(leave: requests.LeaveGroup) -> bool:
     A member that leaves names its own member id. Kafka's admin client names instance ids, or gives "removed by an admin" as the
     reason.
     """
-    return any(not one.member_id or "removed by an admin" in (one.reason or "") for one in leave.members)
+    return any(not member.member_id or "removed by an admin" in (member.reason or "") for member in leave.members)
 
 
 API = Api(

@@ -56,8 +56,10 @@ async def _run_steps(
 
     After SEARCH_MAX_S, each partition that still needs a step gets REQUEST_TIMED_OUT.
     """
-    now, cold_reads = asyncio.get_running_loop().time, services.cold_reads
-    deadline, is_admitted = now() + SEARCH_MAX_S, False
+    now = asyncio.get_running_loop().time
+    cold_reads = services.cold_reads
+    deadline = now() + SEARCH_MAX_S
+    is_admitted = False
     async with AsyncExitStack() as stack:
         stack.enter_context(closing(steps))
         while True:
@@ -119,16 +121,16 @@ def _answer(
         partition.status.check_leads(wanted.current_leader_epoch)
         knows_committed = partition.replica.knows_committed  # when the search begins
         try:
-            found = yield from _find(partition, wanted.timestamp, call.message.isolation_level == READ_COMMITTED)
+            fields = yield from _find(partition, wanted.timestamp, call.message.isolation_level == READ_COMMITTED)
         except ClusterError:
             if not partition.status.is_retired:
                 services.replicas.effects.perform(partition)  # a search by time may have found damage
             raise
-        if not knows_committed and (wanted.timestamp in NEEDING_THE_END or (wanted.timestamp >= 0 and not found)):
+        if not knows_committed and (wanted.timestamp in NEEDING_THE_END or (wanted.timestamp >= 0 and not fields)):
             # Otherwise a reader that begins at the end would begin before records that others have read already (KIP-207).
             code = ErrorCode.offset_not_available if call.version >= 5 else ErrorCode.leader_not_available
             raise ClusterError(code, f"{tp}: its new leader does not know yet how far it is committed")
-        return answer | found
+        return answer | fields
     except ClusterError as error:
         return answer | {"error_code": error.code}
 
@@ -144,20 +146,20 @@ def _find(partition: Partition, timestamp: int, committed_only: bool) -> Steps[r
         offset = max(offset, partition.log_start_offset)
         return {"offset": offset, "leader_epoch": partition.reader.epoch_at(offset)}
     if timestamp == MAX_TIMESTAMP:
-        return _answered(partition, (yield from partition.reader.search_max_time(isolation_committed=committed_only)))
+        return _timed_offset_fields(partition, (yield from partition.reader.search_max_time(isolation_committed=committed_only)))
     if timestamp in (LATEST_TIERED, EARLIEST_PENDING):
         if not partition.config.remote_storage_enable:
             return {}
         offset = partition.tier.end_offset - 1 if timestamp == LATEST_TIERED else partition.tier.upload_offset
         return {"offset": offset, "leader_epoch": partition.reader.epoch_at(offset)} if offset >= 0 else {}
-    found = yield from partition.reader.search_time(timestamp, isolation_committed=committed_only)
-    return {} if found is None else _answered(partition, found)
+    timed_offset = yield from partition.reader.search_time(timestamp, isolation_committed=committed_only)
+    return {} if timed_offset is None else _timed_offset_fields(partition, timed_offset)
 
 
-def _answered(partition: Partition, found: TimedOffset) -> responses.ListOffsetsTopicPartition:
+def _timed_offset_fields(partition: Partition, timed_offset: TimedOffset) -> responses.ListOffsetsTopicPartition:
     """Return the response fields for the result of a search by time: timestamp, offset and leader epoch."""
-    leader_epoch = partition.reader.epoch_at(found.offset) if found.offset >= 0 else UNKNOWN
-    return {"timestamp": found.timestamp, "offset": found.offset, "leader_epoch": leader_epoch}
+    leader_epoch = partition.reader.epoch_at(timed_offset.offset) if timed_offset.offset >= 0 else UNKNOWN
+    return {"timestamp": timed_offset.timestamp, "offset": timed_offset.offset, "leader_epoch": leader_epoch}
 
 
 API = Api(

@@ -16,21 +16,25 @@ from ..kafka.services import Basics
 def handle_list_partition_reassignments(
     services: Basics, call: Call[requests.ListPartitionReassignments]
 ) -> responses.ListPartitionReassignments:
-    topics, requested = services.image.topics, call.message.topics
+    topics = services.image.topics
+    requested = call.message.topics
     if requested is None:
         listed = ((name, [state for _, state in sorted(topic.partitions.items())]) for name, topic in sorted(topics.items()))
     else:
         listed = (
-            (one.name, [held.partitions[index] for index in one.partition_indexes if index in held.partitions])
-            for one in requested
-            if (held := topics.get(one.name)) is not None
+            (
+                requested_topic.name,
+                [existing.partitions[index] for index in requested_topic.partition_indexes if index in existing.partitions],
+            )
+            for requested_topic in requested
+            if (existing := topics.get(requested_topic.name)) is not None
         )
     return {"error_code": ErrorCode.none, "error_message": None, "topics": _moving(listed)}
 
 
 def _moving(topics: Iterable[tuple[str, list[PartitionState]]]) -> list[responses.ListPartitionReassignmentsTopic]:
     """Return the partitions that are being reassigned, by topic. As in Kafka, topics without any are left out."""
-    moving = ((name, [_describe(one) for one in states if one.is_moving]) for name, states in topics)
+    moving = ((name, [_describe(state) for state in states if state.is_moving]) for name, states in topics)
     return [{"name": name, "partitions": partitions} for name, partitions in moving if partitions]
 
 

@@ -26,13 +26,13 @@ async def handle_list_transactions(
         regex = message.transactional_id_pattern
         pattern = compiled(regex, "TransactionalIdPattern") if regex else None
         shards = services.transactions.served()
-        outcomes = [await led.submit(replying(lambda shard: {"known": shard.known()}), logs=False) for led in shards]
+        outcomes = [await led_shard.submit(replying(lambda shard: {"known": shard.known()}), logs=False) for led_shard in shards]
     except ClusterError as error:
         return {"error_code": error.code}
-    found: list[tuple[str, Transaction]] = []
+    transactions: list[tuple[str, Transaction]] = []
     for outcome in outcomes:
         if not isinstance(outcome, ClusterError):
-            found += outcome["known"]
+            transactions += outcome["known"]
         elif outcome.code is not ErrorCode.not_coordinator:  # a shard that has moved is listed by its new coordinator
             return {"error_code": outcome.code}
     wall_ms = services.clock.wall_ms()
@@ -40,9 +40,9 @@ async def handle_list_transactions(
         "error_code": ErrorCode.none,
         "unknown_state_filters": [name for name in message.state_filters if name not in STATES],
         "transaction_states": [
-            {"transactional_id": name, "producer_id": one.producer_id, "transaction_state": one.state.title}
-            for name, one in found
-            if _is_wanted(message, one, wall_ms) and (pattern is None or pattern.fullmatch(name))
+            {"transactional_id": name, "producer_id": transaction.producer_id, "transaction_state": transaction.state.title}
+            for name, transaction in transactions
+            if _is_wanted(message, transaction, wall_ms) and (pattern is None or pattern.fullmatch(name))
             if may_describe(services, call, ResourceType.TRANSACTIONAL_ID, name)
         ],
     }
@@ -50,12 +50,14 @@ async def handle_list_transactions(
 
 def _is_wanted(message: requests.ListTransactions, transaction: Transaction, wall_ms: int) -> bool:
     """Return whether a transaction matches the request's filters for state, producer id and duration."""
-    states, producer_ids, longer_ms = message.state_filters, message.producer_id_filters, message.duration_filter
+    states = message.state_filters
+    producer_ids = message.producer_id_filters
+    duration_min_ms = message.duration_filter
     if states and transaction.state.title not in states:
         return False
     if producer_ids and transaction.producer_id not in producer_ids:
         return False
-    return bool(longer_ms < 0 or wall_ms - transaction.start_ms > longer_ms)
+    return bool(duration_min_ms < 0 or wall_ms - transaction.start_ms > duration_min_ms)
 
 
 API = Api(

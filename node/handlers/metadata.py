@@ -49,7 +49,8 @@ def handle_metadata(
 
 async def _answer_of_all(services: ControllerServices, call: Call[requests.Metadata]) -> responses.Metadata:
     """Return a Metadata response with every topic that the client may describe. All topics come from the same image."""
-    image, topics = services.image, []
+    image = services.image
+    topics = []
     async for _, topic in services.large_requests.turns(sorted(image.topics.items())):
         if may_describe(services, call, ResourceType.TOPIC, topic.name):
             topics.append(_with_operations(services, call, _describe(image, topic)))
@@ -88,8 +89,8 @@ def _answer(services: ControllerServices, call: Call[requests.Metadata]) -> resp
         services.first_uses.create(_new_topic(services, name) for name in created)
         for name in created:
             services.audit.first_use(call.client, call.client_id, name)
-    found = [_find(services, call, topic, forbidden) for topic in wanted]
-    return _response(services, call, [_with_operations(services, call, topic) for topic in found])
+    described = [_find(services, call, topic, forbidden) for topic in wanted]
+    return _response(services, call, [_with_operations(services, call, topic) for topic in described])
 
 
 def _refused(wanted: requests.MetadataTopic) -> responses.MetadataTopic:
@@ -137,7 +138,8 @@ def _find(
 
     A topic that the client may not describe gets the same entry whether it exists or not.
     """
-    image, name = services.image, wanted.name
+    image = services.image
+    name = wanted.name
     if name is None or (not name and wanted.topic_id != NO_TOPIC_ID):  # Java's clients send an empty name with an id
         name = image.topic_names.get(wanted.topic_id)
         if name is None or services.authorizer.refuses(call.client, Operation.DESCRIBE, ResourceType.TOPIC, name):
@@ -207,10 +209,11 @@ def _response(
     """Return the Metadata response for the described topics, with the live brokers and the controller's id."""
     image = services.image
     # From version 11 on, only DescribeCluster has this field.
-    of_cluster = call.version in range(OPERATIONS_FROM, 11) and call.message.include_cluster_authorized_operations
+    wants_cluster_operations = call.version in range(OPERATIONS_FROM, 11) and call.message.include_cluster_authorized_operations
     without_listener = ErrorCode.listener_not_found if call.version >= LISTENER_ERROR_FROM else ErrorCode.leader_not_available
     hide_leaders(topics, image, call.client.listener, without_listener)
-    live, leader = live_brokers(image, call.client.listener), services.cluster.leader
+    live = live_brokers(image, call.client.listener)
+    leader = services.cluster.leader
     return {
         "brokers": [
             {"node_id": node_id, "host": endpoint.host, "port": endpoint.port, "rack": broker.rack}
@@ -219,7 +222,7 @@ def _response(
         "cluster_id": image.cluster_id,
         # Each broker forwards to the controller. A request to the controller itself saves a step.
         "controller_id": leader if leader is not None and leader in live else services.config.node_id,
-        "cluster_authorized_operations": cluster_operations(services, call) if of_cluster else NOT_REQUESTED,
+        "cluster_authorized_operations": cluster_operations(services, call) if wants_cluster_operations else NOT_REQUESTED,
         "topics": topics,
     }
 

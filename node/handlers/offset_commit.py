@@ -30,7 +30,7 @@ def handle_offset_commit(
                     "name": topic.name,
                     "topic_id": topic.topic_id,
                     "partitions": [
-                        {"partition_index": one.partition_index, "error_code": error.code} for one in topic.partitions
+                        {"partition_index": partition.partition_index, "error_code": error.code} for partition in topic.partitions
                     ],
                 }
                 for topic in call.message.topics

@@ -43,8 +43,8 @@ def handle_offset_fetch(
         group = _Permitted(services, call, WantedGroup(message.group_id, message.topics))
         return _answer_one(_submit(services, call, group.requested), group, call)
     groups = [
-        _Permitted(services, call, WantedGroup(one.group_id, one.topics, one.member_id, one.member_epoch))
-        for one in message.groups
+        _Permitted(services, call, WantedGroup(requested.group_id, requested.topics, requested.member_id, requested.member_epoch))
+        for requested in message.groups
     ]
     return _answer_many([_submit(services, call, group.requested) for group in groups], groups)
 
@@ -71,7 +71,8 @@ class _Permitted:
     """
 
     def __init__(self, services: CoordinatorServices, call: Call[requests.OffsetFetch], group: WantedGroup) -> None:
-        self._services, self._call = services, call
+        self._services = services
+        self._call = call
         self._topics = group.topics
         self.requested = group
         self._refused: list[bool] = []  # for each of `_topics`, whether it is denied; empty if nothing was checked
@@ -85,7 +86,8 @@ class _Permitted:
         return self._services.image.topic_names.get(topic_id) if topic_id != NO_TOPIC_ID else name
 
     def _refuses(self, topic: WantedTopic) -> bool:
-        name, refuses = self._name(topic.name, getattr(topic, "topic_id", NO_TOPIC_ID)), self._services.authorizer.refuses
+        name = self._name(topic.name, getattr(topic, "topic_id", NO_TOPIC_ID))
+        refuses = self._services.authorizer.refuses
         return name is not None and refuses(self._call.client, Operation.DESCRIBE, ResourceType.TOPIC, name)
 
     def _may_describe(self, name: str | None, topic_id: UUID) -> bool:
@@ -100,7 +102,9 @@ class _Permitted:
         if body.get("error_code") or not self._services.authorizer.is_enforced:
             return body
         if self._topics is None:  # all: those that the client may not describe are left out
-            visible = [one for one in body["topics"] if self._may_describe(one.get("name"), one.get("topic_id", NO_TOPIC_ID))]
+            visible = [
+                topic for topic in body["topics"] if self._may_describe(topic.get("name"), topic.get("topic_id", NO_TOPIC_ID))
+            ]
             return {**body, "topics": visible}
         answered = iter(body["topics"])
         pairs = zip(self._topics, self._refused, strict=True)

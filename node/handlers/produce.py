@@ -60,23 +60,23 @@ def handle_produce(
 ) -> ProduceResponse | Awaitable[ProduceResponse | None] | None:
     """Append the batches of a Produce request, and return the response, an awaitable of it, or None with acks=0."""
     appends = Appends(services, call)
-    wanted = appends.wanted()
+    entries = appends.wanted()
     if call.client.is_alone:  # the request is very large
-        return _in_turns(appends, wanted)
+        return _append_with_pauses(appends, entries)
     turn_ends = services.clock.now() + UNDISTURBED_S
-    for one in wanted:
-        if (len(appends.answer.outcomes) > 1 and services.clock.now() > turn_ends) or not appends.at_once(*one):
+    for entry in entries:
+        if (len(appends.answer.outcomes) > 1 and services.clock.now() > turn_ends) or not appends.at_once(*entry):
             call.client.is_alone = True
-            return _in_turns(appends, chain([one], wanted))
+            return _append_with_pauses(appends, chain([entry], entries))
     return appends.answer.give()
 
 
-async def _in_turns(appends: "Appends", wanted: Iterable[Wanted]) -> ProduceResponse | None:
+async def _append_with_pauses(appends: "Appends", entries: Iterable[Wanted]) -> ProduceResponse | None:
     """Append the remaining batches of a request with pauses for other clients, and then wait for the response."""
     try:
-        async for one in appends.services.large_requests.turns(wanted):
-            if not appends.at_once(*one):
-                await appends.slowly(*one)
+        async for entry in appends.services.large_requests.turns(entries):
+            if not appends.at_once(*entry):
+                await appends.slowly(*entry)
     except BaseException:
         appends.answer.abandon()
         raise
@@ -89,7 +89,9 @@ class Appends:
     __slots__ = ("_call", "_refusal", "_request", "answer", "services")
 
     def __init__(self, services: RecordServices, call: Call[ProduceRequest]) -> None:
-        self.services, self._call, self._request = services, call, call.message
+        self.services = services
+        self._call = call
+        self._request = call.message
         self.answer = Answer(services, call.client, acks=call.message.acks, timeout_ms=call.message.timeout_ms)
         self._refusal = self._refusal_of_transaction()
 
@@ -98,11 +100,11 @@ class Appends:
         unacknowledged = self._call.client.unacknowledged
         for topic in self._request.topics:
             name = topic.name if topic.name is not None else self.services.image.topic_names.get(topic.topic_id, "")
-            for one in topic.partitions:
-                place = unacknowledged.on_batch((topic.name or topic.topic_id, one.index), one.records)
-                outcome = Outcome(TopicPartition(name, one.index), (topic.name, topic.topic_id), *place)
+            for partition in topic.partitions:
+                pipelining = unacknowledged.on_batch((topic.name or topic.topic_id, partition.index), partition.records)
+                outcome = Outcome(TopicPartition(name, partition.index), (topic.name, topic.topic_id), *pipelining)
                 self.answer.outcomes.append(outcome)
-                yield outcome, one.records
+                yield outcome, partition.records
 
     def at_once(self, outcome: Outcome, records: Buffer | None) -> bool:
         """Inspect and append one batch without waiting. Return False, and append nothing, if that would block the event loop.
@@ -139,12 +141,14 @@ class Appends:
 
         As in Kafka, the error applies to the whole request.
         """
-        authorizer, client, name = self.services.authorizer, self._call.client, self._request.transactional_id
-        if (name is not None and not authorizer.is_enforced) or not _is_transactional(self._request):
+        authorizer = self.services.authorizer
+        client = self._call.client
+        transactional_id = self._request.transactional_id
+        if (transactional_id is not None and not authorizer.is_enforced) or not _is_transactional(self._request):
             return None
-        if name is None:
+        if transactional_id is None:
             reason = "a transactional batch in a request without transactional id"
-        elif authorizer.refuses(client, Operation.WRITE, ResourceType.TRANSACTIONAL_ID, name):
+        elif authorizer.refuses(client, Operation.WRITE, ResourceType.TRANSACTIONAL_ID, transactional_id):
             reason = f"{client.principal} may not write in this transaction"
         else:
             return None
@@ -155,7 +159,10 @@ class Appends:
 
         Raises ClusterError.
         """
-        services, client, acks, tp = self.services, self._call.client, self._request.acks, outcome.tp
+        services = self.services
+        client = self._call.client
+        acks = self._request.acks
+        tp = outcome.tp
         if self._refusal is not None:
             raise self._refusal
         if outcome.topic[0] is None and not tp.topic:
@@ -184,19 +191,26 @@ class Appends:
 
     def _append_or_verify(self, partition: Partition, outcome: Outcome, batch: Inspected) -> None:
         """Append a batch. If it would begin a transaction on the partition, first verify it with the coordinator (KIP-890)."""
-        name, header = self._request.transactional_id, batch.header
-        guard = partition.appender.transaction_to_verify(header) if name is not None and header.is_transactional else None
-        if name is None or guard is None:
+        transactional_id = self._request.transactional_id
+        header = batch.header
+        guard = (
+            partition.appender.transaction_to_verify(header) if transactional_id is not None and header.is_transactional else None
+        )
+        if transactional_id is None or guard is None:
             self._append(partition, outcome, batch)
             return
-        producer, is_adding = Producer(header.producer_id, header.producer_epoch), self._call.version >= ADDING_FROM
+        producer = Producer(header.producer_id, header.producer_epoch)
+        is_adding = self._call.version >= ADDING_FROM
         on_answer = partial(self._on_verified, outcome, batch, guard)
-        verdict = self.services.verifier.verify(outcome.tp, guard, name, producer, is_adding=is_adding, on_answer=on_answer)
+        verdict = self.services.verifier.verify(
+            outcome.tp, guard, transactional_id, producer, is_adding=is_adding, on_answer=on_answer
+        )
         self.answer.verdicts.append(verdict)
 
     def _on_verified(self, outcome: Outcome, batch: Inspected, guard: Guard, code: ErrorCode) -> None:
         """Append a transactional batch after the coordinator has verified it, or store the error in its outcome."""
-        services, version = self.services, self._call.version
+        services = self.services
+        version = self._call.version
         try:
             error = refusal(code, outcome.tp, knows_abortable=version >= ABORTABLE_FROM, knows_concurrent=version >= ADDING_FROM)
             if error is not None:
@@ -216,7 +230,8 @@ class Appends:
 
         Raises ClusterError.
         """
-        writes, acks = self.services.writes, self._request.acks
+        writes = self.services.writes
+        acks = self._request.acks
         appended = writes.write(partition, batch, acks=acks, guard=guard, is_pipelined=outcome.is_pipelined)
         outcome.produced = ProducedPartition(
             outcome.tp.partition,
@@ -230,7 +245,8 @@ class Appends:
         """Return a future that completes when the log is as durable up to `end_offset` as `acks` requires, or None if it is
         already.
         """
-        acks, replicas = self._request.acks, self.services.replicas
+        acks = self._request.acks
+        replicas = self.services.replicas
         if acks == ALL and partition.high_watermark < end_offset:
             return replicas.committed.reached(partition.tp, end_offset)
         if acks == LEADER and partition.flushed_offset < end_offset:
@@ -249,8 +265,8 @@ def _attributes(records: Buffer) -> int:
 def _is_transactional(request: ProduceRequest) -> bool:
     """Return whether any batch of the request is transactional."""
     for topic in request.topics:
-        for one in topic.partitions:
-            if one.records is not None and _attributes(one.records) & TRANSACTIONAL:
+        for partition in topic.partitions:
+            if partition.records is not None and _attributes(partition.records) & TRANSACTIONAL:
                 return True
     return False
 

@@ -23,14 +23,14 @@ def _take(services: ConnectionServices, call: Call[requests.PushTelemetry]) -> E
         return ErrorCode.invalid_request
     if message.compression_type not in list(Compression):
         return ErrorCode.unsupported_compression_type
-    client = selectors_of(call.client, call.client_id, message.client_instance_id)
-    wanted = services.client_metrics.wanted(services.image, client)
-    if message.subscription_id != wanted.id:
+    selectors = selectors_of(call.client, call.client_id, message.client_instance_id)
+    subscription = services.client_metrics.wanted(services.image, selectors)
+    if message.subscription_id != subscription.id:
         return ErrorCode.unknown_subscription_id  # the client then requests its subscription
     if len(message.metrics) > PUSH_BYTES_MAX:
         return ErrorCode.telemetry_too_large
-    push = Push(client, message.compression_type, bytes(message.metrics))
-    return services.client_metrics.take(wanted, push, services.clock.now(), terminating=message.terminating)
+    push = Push(selectors, message.compression_type, bytes(message.metrics))
+    return services.client_metrics.take(subscription, push, services.clock.now(), terminating=message.terminating)
 
 
 API = Api(key=ApiKey.PUSH_TELEMETRY, versions=range(1), handle=handle_push_telemetry, permissions=())

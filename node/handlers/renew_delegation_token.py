@@ -18,9 +18,9 @@ async def handle_renew_delegation_token(
 ) -> responses.RenewDelegationToken:
     try:
         secret = require_tokens(services, call.client)
-        token_id, held = find(services.image.access.tokens, secret, call.message.hmac)
+        token_id, current = find(services.image.access.tokens, secret, call.message.hmac)
         token = renewed(
-            held,
+            current,
             by=str(call.client.principal),
             period_ms=call.message.renew_period_ms,
             limits=lifetimes(services),

@@ -11,7 +11,8 @@ from ..kafka.services import ConnectionServices
 
 
 def handle_sasl_handshake(services: ConnectionServices, call: Call[requests.SaslHandshake]) -> responses.SaslHandshake:
-    session, authenticator = call.client.sasl, services.authenticator
+    session = call.client.sasl
+    authenticator = services.authenticator
     if session is None:  # the listener does not use SASL
         return {"error_code": ErrorCode.illegal_sasl_state, "mechanisms": ()}
     try:

@@ -19,7 +19,8 @@ from .shared.sharing import Fields, Outcomes, acknowledge, all_stored, batches_i
 
 
 def handle_share_acknowledge(services: ShareServices, call: Call[requests.ShareAcknowledge]) -> Fields | Awaitable[Fields]:
-    message, sessions = call.message, services.shares.sessions
+    message = call.message
+    sessions = services.shares.sessions
     try:
         SHARE_GROUPS.check_level(services.image, ErrorCode.unsupported_version)
         if message.share_session_epoch == INITIAL_EPOCH:
@@ -42,21 +43,28 @@ def _intervene(services: ShareServices, call: Call[requests.ShareAcknowledge], g
     if number:
         JOB_QUEUES.check_level(services.image, ErrorCode.unsupported_version)
     outcomes: Outcomes = {}
-    for place, batches in batches_in(call).items():
+    for partition_id, batches in batches_in(call).items():
         try:
-            partition, ranges = led_partition(services, call, place), acknowledgments_in(batches, may_renew=False)
-            outcomes[place] = services.shares.indirect.intervene(group_id, partition, ranges, number)
+            partition = led_partition(services, call, partition_id)
+            ranges = acknowledgments_in(batches, may_renew=False)
+            outcomes[partition_id] = services.shares.indirect.intervene(group_id, partition, ranges, number)
         except ClusterError as error:
-            outcomes[place] = error.bare()
+            outcomes[partition_id] = error.bare()
     return outcomes
 
 
 async def _answer(services: ShareServices, call: Call[requests.ShareAcknowledge], group_id: str, outcomes: Outcomes) -> Fields:
     """Wait until the acknowledgments are stored, and return the response with each partition's result."""
     await all_stored(outcomes.values())
-    errors = {place: error for place, outcome in outcomes.items() if (error := error_of(outcome)) is not None}
-    named = [(topic.topic_id, item.partition_index) for topic in call.message.topics for item in topic.partitions]
-    return response_of(services, call, group_id, {one: refused(errors[one]) if one in errors else {} for one in named}, errors)
+    errors = {partition_id: error for partition_id, outcome in outcomes.items() if (error := error_of(outcome)) is not None}
+    named = [(topic.topic_id, partition.partition_index) for topic in call.message.topics for partition in topic.partitions]
+    return response_of(
+        services,
+        call,
+        group_id,
+        {partition_id: refused(errors[partition_id]) if partition_id in errors else {} for partition_id in named},
+        errors,
+    )
 
 
 API = Api(

@@ -41,7 +41,8 @@ NO_RECORDS: Fields = {"acknowledge_error_code": 0, "acknowledge_error_message": 
 
 
 def handle_share_fetch(services: ShareServices, call: Call[requests.ShareFetch]) -> Fields | Awaitable[Fields]:
-    message, shares = call.message, services.shares
+    message = call.message
+    shares = services.shares
     try:
         SHARE_GROUPS.check_level(services.image, ErrorCode.unsupported_version)
         _check(message)
@@ -55,7 +56,8 @@ def handle_share_fetch(services: ShareServices, call: Call[requests.ShareFetch])
     shares.check_leases(session.group_id, added)
     if added:
         shares.summons.review(session.group_id)
-    acknowledged, config = acknowledge(services, call, session, is_fetch=True), shares.config_of(session.group_id)
+    acknowledged = acknowledge(services, call, session, is_fetch=True)
+    config = shares.config_of(session.group_id)
     has_no_jobs = message.max_records > 0 and (session.asks_in_turn or message.share_session_epoch == INITIAL_EPOCH)
     # If an idle member still holds locks, its client has lost an acknowledgment. The locks would keep it from getting new jobs.
     if config.limits_members and has_no_jobs:
@@ -91,8 +93,11 @@ class ShareFetch:
         acknowledged: Outcomes,
     ) -> None:
         message = call.message
-        self._services, self._call, self._session = services, call, session
-        self._config, self._acknowledged = config, acknowledged
+        self._services = services
+        self._call = call
+        self._session = session
+        self._config = config
+        self._acknowledged = acknowledged
         room = config.share_member_max_record_locks - services.shares.held_by(session) if config.limits_members else RECORDS_MAX
         is_exact = message.share_acquire_mode == RECORD_LIMIT or config.share_acquire_mode == "record_limit"
         self._demand = Demand(session.member_id, min(message.max_records, room), is_exact or config.limits_members)
@@ -103,7 +108,7 @@ class ShareFetch:
             TopicIdPartition, tuple[Taken, Stored]
         ] = {}  # acquired records, and the wait until their locks are stored
         self._errors: dict[TopicIdPartition, ClusterError] = {}
-        self._miss: list[CacheMiss] = []  # what to prefetch from disk before the next attempt
+        self._cache_misses: list[CacheMiss] = []  # what to prefetch from disk before the next attempt
         self._is_interrupted = False  # the last attempt stopped early, so the next one follows without a wait
 
     @property
@@ -114,10 +119,11 @@ class ShareFetch:
 
     def attempt(self, *, is_last: bool) -> None:
         """Try once to acquire records from the session's partitions, without waiting. The last attempt ignores `min_bytes`."""
-        self._miss, self._is_interrupted = [], False
+        self._cache_misses = []
+        self._is_interrupted = False
         if self._is_done:
             return
-        shares = [share for place in self._session.wanted if (share := self._share(place)) is not None]
+        shares = [share for partition_id in self._session.wanted if (share := self._share(partition_id)) is not None]
         if self._call.message.min_bytes > 1 and not is_last and not self._has_enough(shares):
             return
         if self._services.shares.is_paused(self._config):
@@ -126,17 +132,17 @@ class ShareFetch:
         for share in shares:
             room -= self._take(share, room)
 
-    def _share(self, place: TopicIdPartition) -> SharePartition | None:
+    def _share(self, partition_id: TopicIdPartition) -> SharePartition | None:
         """Return the group's share partition, and start to load it if needed. On an error, record that and return None."""
         try:
-            partition = led_partition(self._services, self._call, place)
-            known = self._shares.get(place)
-            if known is not None and known.dropped is not None and not known.has_served:  # its load has failed
-                raise known.dropped
+            partition = led_partition(self._services, self._call, partition_id)
+            previous = self._shares.get(partition_id)
+            if previous is not None and previous.dropped is not None and not previous.has_served:  # its load has failed
+                raise previous.dropped
         except ClusterError as error:
-            self._errors[place] = error.bare()
+            self._errors[partition_id] = error.bare()
             return None
-        share = self._shares[place] = self._services.shares.load(self._session.group_id, partition)
+        share = self._shares[partition_id] = self._services.shares.load(self._session.group_id, partition)
         return share
 
     def _has_enough(self, shares: list[SharePartition]) -> bool:
@@ -167,7 +173,7 @@ class ShareFetch:
                 self._session.served_at = share.used_at
                 self._session.owed_until = share.used_at + self._demand.turns * self._config.share_record_lock_duration_ms / 1000
         elif taken.miss is not None and taken.miss.arrival is None:  # a read from the object store is awaited like new records
-            self._miss.append(taken.miss)
+            self._cache_misses.append(taken.miss)
         self._is_interrupted |= taken.is_interrupted
         return taken.size
 
@@ -182,7 +188,9 @@ class ShareFetch:
         """Try again to acquire records after each change, until that succeeds, the wait expires, or another node summons the
         member.
         """
-        now, progress, late_rounds = asyncio.get_running_loop().time, asyncio.Event(), 0
+        now = asyncio.get_running_loop().time
+        progress = asyncio.Event()
+        late_rounds = 0
         deadline = now() + min(self._wait_max_s(), self._call.message.max_wait_ms / 1000)
         tps = [share.partition.tp for share in self._shares.values()]
         self._services.replicas.reads.add(tps, progress.set)
@@ -190,9 +198,9 @@ class ShareFetch:
         progress.set()  # something may have changed since the first attempt
         try:
             while not self._is_done and late_rounds < COLD_ROUNDS_MAX:
-                if self._miss:
+                if self._cache_misses:
                     late_rounds += now() >= deadline
-                    if not await self._services.cold_reads.prefetch(self._miss, self._prefetched):
+                    if not await self._services.cold_reads.prefetch(self._cache_misses, self._prefetched):
                         return
                 elif now() >= deadline:
                     return
@@ -223,30 +231,32 @@ class ShareFetch:
     def _response(self) -> Fields:
         """Build the response from the results of the acknowledgments, the errors, and the records whose locks were stored."""
         is_full = self._call.message.share_session_epoch == INITIAL_EPOCH
-        partitions: dict[TopicIdPartition, Fields] = {place: {} for place in (self._session.wanted if is_full else ())}
+        partitions: dict[TopicIdPartition, Fields] = {
+            partition_id: {} for partition_id in (self._session.wanted if is_full else ())
+        }
         errors = dict(self._errors)
-        for place, outcome in self._acknowledged.items():
-            partitions[place] = {}
+        for partition_id, outcome in self._acknowledged.items():
+            partitions[partition_id] = {}
             if (error := error_of(outcome)) is not None:
-                partitions[place] = {"acknowledge_error_code": error.code, "acknowledge_error_message": error.message}
-                errors.setdefault(place, error)
-        for place, error in self._errors.items():
+                partitions[partition_id] = {"acknowledge_error_code": error.code, "acknowledge_error_message": error.message}
+                errors.setdefault(partition_id, error)
+        for partition_id, error in self._errors.items():
             # Clients treat an unexpected code for a partition as fatal.
             code = ErrorCode.not_leader_or_follower if error.code is ErrorCode.request_timed_out else error.code
-            partitions.setdefault(place, {}).update(error_code=code, error_message=error.message)
-        for place, (taken, stored) in self._taken.items():
+            partitions.setdefault(partition_id, {}).update(error_code=code, error_message=error.message)
+        for partition_id, (taken, stored) in self._taken.items():
             if stored.result() is None:
-                partitions.setdefault(place, {}).update(self._records(place, taken))
-        partitions = {place: NO_RECORDS | fields for place, fields in partitions.items()}
+                partitions.setdefault(partition_id, {}).update(self._records(partition_id, taken))
+        partitions = {partition_id: NO_RECORDS | fields for partition_id, fields in partitions.items()}
         return response_of(self._services, self._call, self._session.group_id, partitions, errors)
 
-    def _records(self, place: TopicIdPartition, taken: Taken) -> Fields:
+    def _records(self, partition_id: TopicIdPartition, taken: Taken) -> Fields:
         """Return the response fields for a partition's acquired records, and charge their bytes to the metrics and the quota.
 
         Adjacent ranges with the same delivery count are merged.
         """
         services = self._services
-        services.writes.traffic.bytes_out[self._shares[place].partition.tp.topic] += taken.size
+        services.writes.traffic.bytes_out[self._shares[partition_id].partition.tp.topic] += taken.size
         if services.throttling.is_on:
             services.throttling.charge(CONSUMER_BYTE_RATE, self._call, taken.size)
         acquired: list[Fields] = []

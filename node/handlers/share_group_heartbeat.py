@@ -29,8 +29,10 @@ def handle_share_group_heartbeat(
     if any(services.authorizer.refuses(call.client, Operation.DESCRIBE, ResourceType.TOPIC, name) for name in names):
         error = not_permitted(call.client, Operation.DESCRIBE, ResourceType.TOPIC)
         return {"error_code": error.code, "error_message": error.message}
-    shares, group_id = services.shares, call.message.group_id
-    if (node := shares.heartbeats.other_coordinator(group_id)) is not None and shares.config_of(group_id).limits_members:
+    shares = services.shares
+    group_id = call.message.group_id
+    node = shares.heartbeats.other_coordinator(group_id)
+    if node is not None and shares.config_of(group_id).limits_members:
         return shares.heartbeats.forward(node, call.message, client_id=call.client_id or "", host=host_of(call))
     return answered(services.groups.submit_creating(group_id, heartbeat), refusal)
 

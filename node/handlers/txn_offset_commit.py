@@ -27,7 +27,8 @@ LOADING_VERSION, ABORTABLE_VERSION, ADDING_VERSION = 2, 4, 5
 async def handle_txn_offset_commit(
     services: CoordinatorServices, call: Call[requests.TxnOffsetCommit]
 ) -> responses.TxnOffsetCommit:
-    message, producer = call.message, producer_of(call.message)
+    message = call.message
+    producer = producer_of(call.message)
 
     def commit(shard: GroupShard, waiter: Waiter) -> Result:
         return shard.commit_in_transaction(request_of(call, waiter), writer, services.clock.wall_ms())
@@ -48,12 +49,13 @@ async def _verified(services: CoordinatorServices, call: Call[requests.TxnOffset
     From version 5 on, this also adds the partition. Returns None if the transaction is already open on the partition. Raises
     ClusterError.
     """
-    led = services.groups.led_by_us(call.message.group_id)
-    led.loaded()
-    guard = led.partition.appender.guard_for(*producer)
+    led_shard = services.groups.led_by_us(call.message.group_id)
+    led_shard.loaded()
+    guard = led_shard.partition.appender.guard_for(*producer)
     if guard is None:
         return None
-    tp, is_adding = led.partition.tp, call.version >= ADDING_VERSION
+    tp = led_shard.partition.tp
+    is_adding = call.version >= ADDING_VERSION
     code = await services.verifier.verify(tp, guard, call.message.transactional_id, producer, is_adding=is_adding)
     error = refusal(code, tp, knows_abortable=call.version >= ABORTABLE_VERSION, knows_concurrent=is_adding)
     if error is not None:
@@ -73,7 +75,9 @@ def _refused(call: Call[requests.TxnOffsetCommit], code: ErrorCode) -> responses
         "topics": [
             {
                 "name": topic.name,
-                "partitions": [{"partition_index": one.partition_index, "error_code": code} for one in topic.partitions],
+                "partitions": [
+                    {"partition_index": partition.partition_index, "error_code": code} for partition in topic.partitions
+                ],
             }
             for topic in call.message.topics
         ]

@@ -19,8 +19,8 @@ async def handle_unregister_broker(
     node_id = call.message.broker_id
     if services.image.is_live(node_id):
         # A live broker would register again at once. Its replicas would count as lost, because its storage id is forgotten.
-        sentence = f"broker {node_id} is live; only one that has stopped can be unregistered"
-        return {"error_code": ErrorCode.invalid_request, "error_message": sentence}
+        reason = f"broker {node_id} is live; only one that has stopped can be unregistered"
+        return {"error_code": ErrorCode.invalid_request, "error_message": reason}
     try:
         await services.controller.request(UnregisterBroker(node_id), timeout_s=TIMEOUT_S)
     except ClusterError as error:

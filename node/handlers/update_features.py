@@ -48,20 +48,24 @@ def _request_of(
 
     Raises INVALID_UPDATE_VERSION or INVALID_REQUEST.
     """
-    name, wanted = update.feature, update.max_version_level
+    name, wanted_level = update.feature, update.max_version_level
     if name != FEATURE:
-        held = next((one.level for one in features_of(image) if one.name == name), None)
-        if held == wanted:
+        current_level = next((feature.level for feature in features_of(image) if feature.name == name), None)
+        if current_level == wanted_level:
             return None
-        allowed = f"{name} has level {held} in this version of quorumlog" if held is not None else f"there is no feature {name!r}"
-        raise ClusterError(ErrorCode.invalid_update_version, f"{allowed}; only {FEATURE} can be changed")
+        reason = (
+            f"{name} has level {current_level} in this version of quorumlog"
+            if current_level is not None
+            else f"there is no feature {name!r}"
+        )
+        raise ClusterError(ErrorCode.invalid_update_version, f"{reason}; only {FEATURE} can be changed")
     if call.version == 0:
         direction: Direction | None = Direction.SAFE_DOWNGRADE if update.allow_downgrade else Direction.UPGRADE
     else:
         direction = DIRECTIONS.get(update.upgrade_type)
     if direction is None:
         raise ClusterError(ErrorCode.invalid_request, f"upgrade type {update.upgrade_type}; allowed are {sorted(DIRECTIONS)}")
-    return UpdateLevel(wanted, direction, validate_only=call.version > 0 and call.message.validate_only)
+    return UpdateLevel(wanted_level, direction, validate_only=call.version > 0 and call.message.validate_only)
 
 
 def _explained(error: ClusterError) -> tuple[ErrorCode, str]:

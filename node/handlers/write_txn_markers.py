@@ -24,24 +24,24 @@ ANY_LEADER_EPOCH, NO_DECISION = -1, -1
 async def handle_write_txn_markers(
     services: CoordinatorServices, call: Call[requests.WriteTxnMarkers]
 ) -> responses.WriteTxnMarkers:
-    return {"markers": [await _write(services, one) for one in call.message.markers]}
+    return {"markers": [await _write(services, marker) for marker in call.message.markers]}
 
 
-async def _write(services: CoordinatorServices, wanted: requests.WriteTxnMarkersMarker) -> responses.WriteTxnMarkersMarker:
+async def _write(services: CoordinatorServices, requested: requests.WriteTxnMarkersMarker) -> responses.WriteTxnMarkersMarker:
     """Write one producer's commit or abort marker to the requested partitions, and return each partition's error code."""
-    places = [TopicPartition(topic.name, index) for topic in wanted.topics for index in topic.partition_indexes]
-    states = {tp: services.image.partition(*tp) for tp in places}
+    tps = [TopicPartition(topic.name, index) for topic in requested.topics for index in topic.partition_indexes]
+    states = {tp: services.image.partition(*tp) for tp in tps}
     targets = {tp: Target(state.topic_id, state.partition, ANY_LEADER_EPOCH) for tp, state in states.items() if state is not None}
     order = MarkerOrder(
-        producer_of(wanted),
-        Marker(wanted.transaction_result, wanted.coordinator_epoch),
-        is_strict=wanted.transaction_version >= EPOCH_BUMPS_FROM,
+        producer_of(requested),
+        Marker(requested.transaction_result, requested.coordinator_epoch),
+        is_strict=requested.transaction_version >= EPOCH_BUMPS_FROM,
         decision=NO_DECISION,
         targets=tuple(targets.values()),
     )
     codes = dict(zip(targets, await services.markers.write([order]), strict=True))
     return {
-        "producer_id": wanted.producer_id,
+        "producer_id": requested.producer_id,
         "topics": [
             {
                 "name": topic.name,
@@ -53,7 +53,7 @@ async def _write(services: CoordinatorServices, wanted: requests.WriteTxnMarkers
                     for index in topic.partition_indexes
                 ],
             }
-            for topic in wanted.topics
+            for topic in requested.topics
         ],
     }
 

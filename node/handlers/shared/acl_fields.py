@@ -18,32 +18,32 @@ def acl_of(creation: requests.CreateAclsCreation) -> Acl:
     Raises INVALID_REQUEST for an unknown enum value. The controller validates the rest.
     """
     return Acl(
-        resource_type=_known(ResourceType, creation.resource_type),
-        pattern_type=_known(PatternType, creation.resource_pattern_type),
+        resource_type=_enum_member(ResourceType, creation.resource_type),
+        pattern_type=_enum_member(PatternType, creation.resource_pattern_type),
         resource_name=creation.resource_name,
         principal=creation.principal,
         host=creation.host,
-        operation=_known(Operation, creation.operation),
-        permission=_known(Permission, creation.permission_type),
+        operation=_enum_member(Operation, creation.operation),
+        permission=_enum_member(Permission, creation.permission_type),
     )
 
 
 def filter_of(wanted: requests.DescribeAcls | requests.DeleteAclsFilter) -> AclFilter:
     """Convert the fields of DescribeAcls or DeleteAcls to an ACL filter. Raises INVALID_REQUEST for an unknown enum value."""
     return AclFilter(
-        resource_type=_known(ResourceType, wanted.resource_type_filter),
-        pattern_type=_known(PatternType, wanted.pattern_type_filter),
+        resource_type=_enum_member(ResourceType, wanted.resource_type_filter),
+        pattern_type=_enum_member(PatternType, wanted.pattern_type_filter),
         resource_name=wanted.resource_name_filter,
         principal=wanted.principal_filter,
         host=wanted.host_filter,
-        operation=_known(Operation, wanted.operation),
-        permission=_known(Permission, wanted.permission_type),
+        operation=_enum_member(Operation, wanted.operation),
+        permission=_enum_member(Permission, wanted.permission_type),
     )
 
 
-def _known(kind: type[E], number: int) -> E:
+def _enum_member(enum_type: type[E], number: int) -> E:
     """Return the member of an enum that has this number. Raises INVALID_REQUEST if there is none."""
     try:
-        return kind(number)
+        return enum_type(number)
     except ValueError:
-        raise ClusterError(ErrorCode.invalid_request, f"{number} is no {kind.__name__} of an ACL") from None
+        raise ClusterError(ErrorCode.invalid_request, f"{number} is no {enum_type.__name__} of an ACL") from None

@@ -39,10 +39,10 @@ Resource = TypeVar("Resource", requests.AlterConfigsResource, requests.Increment
 
 def no_settings(resource_type: int) -> ClusterError:
     """Return the INVALID_REQUEST error for a resource type that cannot be configured."""
-    others = {BROKER_LOGGER: " (broker loggers)"}
+    type_labels = {BROKER_LOGGER: " (broker loggers)"}
     return ClusterError(
         ErrorCode.invalid_request,
-        f"resource type {resource_type}{others.get(resource_type, '')}; "
+        f"resource type {resource_type}{type_labels.get(resource_type, '')}; "
         f"topics ({TOPIC}), brokers ({BROKER}), client metrics ({CLIENT_METRICS}) and groups ({GROUP}) have settings",
     )
 
@@ -59,7 +59,7 @@ async def alter(
 
     `changes_of` converts a resource of the request to the controller's form.
     """
-    understood: list[ResourceChanges] = []
+    accepted: list[ResourceChanges] = []
     results: list[responses.AlterConfigsResponse] = []
     for resource in resources:
         try:
@@ -69,7 +69,7 @@ async def alter(
             if kind is ResourceKind.TOPIC:
                 _check_topic_name(resource.resource_name)
             changes = changes_of(resource, kind)
-            if kind is ResourceKind.TOPIC and any(one.key in THROTTLED for one in changes.changes):
+            if kind is ResourceKind.TOPIC and any(change.key in THROTTLED for change in changes.changes):
                 _check_may_throttle(services, client, changes)
             if kind is ResourceKind.SUBSCRIPTION:
                 changes = authorized_subscription(services, client, changes)
@@ -77,10 +77,10 @@ async def alter(
                 check_may_manage_tenants(services, client)
             if kind is ResourceKind.MIRROR:
                 _check_may_copy_rules(services, client, changes)
-            understood.append(changes)
+            accepted.append(changes)
         except ClusterError as error:
             results.append(_response(resource.resource_type, resource.resource_name, error.code, error.message))
-    return {"responses": [*results, *await _submit(services, understood, validate_only)]}
+    return {"responses": [*results, *await _submit(services, accepted, validate_only)]}
 
 
 def _check_may_throttle(services: ControllerServices, client: Client, topic: ResourceChanges) -> None:
@@ -88,10 +88,15 @@ def _check_may_throttle(services: ControllerServices, client: Client, topic: Res
 
     An unchanged value is allowed, because tools send back the values that they have read.
     """
-    held: Mapping[str, str] = services.image.topic_configs.get(topic.name, {})
-    for one in topic.changes:
-        if one.key in THROTTLED and one.value and one.value != held.get(one.key) and services.authorizer.tenant_of(client):
-            raise ClusterError(ErrorCode.policy_violation, f"topic {topic.name}: only an operator can set {one.key}")
+    current: Mapping[str, str] = services.image.topic_configs.get(topic.name, {})
+    for change in topic.changes:
+        if (
+            change.key in THROTTLED
+            and change.value
+            and change.value != current.get(change.key)
+            and services.authorizer.tenant_of(client)
+        ):
+            raise ClusterError(ErrorCode.policy_violation, f"topic {topic.name}: only an operator can set {change.key}")
 
 
 def _check_may_copy_rules(services: ControllerServices, client: Client, mirror: ResourceChanges) -> None:
@@ -99,8 +104,8 @@ def _check_may_copy_rules(services: ControllerServices, client: Client, mirror: 
 
     A client that chooses the source of such a mirror in effect creates ACLs and tenants, so it needs those permissions.
     """
-    given = {one.key for one in mirror.changes if one.value}
-    if RULES in given or (SERVERS in given and RULES in services.image.mirror_configs.get(mirror.name, ())):
+    keys_set = {change.key for change in mirror.changes if change.value}
+    if RULES in keys_set or (SERVERS in keys_set and RULES in services.image.mirror_configs.get(mirror.name, ())):
         services.authorizer.require(client, Operation.ALTER, ResourceType.CLUSTER)
         check_may_manage_tenants(services, client)
 
@@ -121,15 +126,17 @@ async def _submit(
         services,
         resources,
         lambda part: AlterConfigs(part, validate_only),
-        key=lambda one: (one.kind, one.name),
-        weight=lambda one: 1 + text_weight(*(change.value for change in one.changes)),
+        key=lambda resource: (resource.kind, resource.name),
+        weight=lambda resource: 1 + text_weight(*(change.value for change in resource.changes)),
         timeout_s=UNSTATED_S,
     ):
         if isinstance(reply, ClusterError):
-            results += [_response(TYPES[one.kind], one.name, reply.code, reply.message) for one in part]
+            results += [_response(TYPES[resource.kind], resource.name, reply.code, reply.message) for resource in part]
         else:
             assert isinstance(reply, AlterConfigsReply)
-            results += [_response(TYPES[one.kind], one.name, one.error_code, one.error_message) for one in reply.resources]
+            results += [
+                _response(TYPES[result.kind], result.name, result.error_code, result.error_message) for result in reply.resources
+            ]
     if not validate_only and any(response["error_code"] == ErrorCode.none for response in results):
         await services.spread.reached_all()
     return results

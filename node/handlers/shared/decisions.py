@@ -42,17 +42,17 @@ async def decided(
     controller sees the repetition and can refuse it. Items that `admits` refuses are not sent, and get THROTTLING_QUOTA_EXCEEDED.
     Parts that were not sent within the timeout get REQUEST_TIMED_OUT.
     """
-    admitted = [admits(thing) for thing in things]
+    admitted = [admits(item) for item in things]
     if not all(admitted):
-        yield tuple(thing for thing, is_in in zip(things, admitted, strict=True) if not is_in), QUOTA_EXCEEDED
-        things = [thing for thing, is_in in zip(things, admitted, strict=True) if is_in]
+        yield tuple(item for item, is_admitted in zip(things, admitted, strict=True) if not is_admitted), QUOTA_EXCEEDED
+        things = [item for item, is_admitted in zip(things, admitted, strict=True) if is_admitted]
     deadline = services.clock.now() + timeout_s
     for part in _parts(things, key, weight):
-        left_s = deadline - services.clock.now()
+        remaining_s = deadline - services.clock.now()
         try:
-            if left_s <= 0:
+            if remaining_s <= 0:
                 raise ClusterError(ErrorCode.request_timed_out, f"not begun within {timeout_s:.1f} s: request less at once")
-            yield part, await services.controller.request(request_of(part), timeout_s=left_s)
+            yield part, await services.controller.request(request_of(part), timeout_s=remaining_s)
         except ClusterError as error:
             yield part, error
 
@@ -65,22 +65,22 @@ def item_results(reply: Reply | ClusterError, count: int) -> Sequence[ItemResult
     return reply.items
 
 
-def _parts(things: Sequence[T], key: Callable[[T], Hashable], weight: Callable[[T], int]) -> Iterator[tuple[T, ...]]:
+def _parts(items: Sequence[T], key: Callable[[T], Hashable], weight: Callable[[T], int]) -> Iterator[tuple[T, ...]]:
     """Split items into parts of at most PART_WEIGHT. All items with a repeated key form the first part, whatever its weight."""
-    times_named = Counter(map(key, things))
-    repeated = tuple(thing for thing in things if times_named[key(thing)] > 1)
+    times_named = Counter(map(key, items))
+    repeated = tuple(item for item in items if times_named[key(item)] > 1)
     if repeated:
         yield repeated
     part: list[T] = []
-    weighed = 0
-    for thing in things:
-        if times_named[key(thing)] > 1:
+    part_weight = 0
+    for item in items:
+        if times_named[key(item)] > 1:
             continue
-        if part and weighed + weight(thing) > PART_WEIGHT:
+        if part and part_weight + weight(item) > PART_WEIGHT:
             yield tuple(part)
-            part, weighed = [], 0
-        part.append(thing)
-        weighed += weight(thing)
+            part, part_weight = [], 0
+        part.append(item)
+        part_weight += weight(item)
     if part:
         yield tuple(part)
 

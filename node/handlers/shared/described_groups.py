@@ -24,13 +24,13 @@ async def described_groups(services: CoordinatorServices, call: Describing, desc
         return Result((), (Reply(waiter, describe(shard, group_id)),))
 
     groups = await of_each_group(services, call.message.group_ids, operation, logs=False)
-    groups = [_without_secrets(services, call, group) for group in groups]
+    groups = [_refuse_if_topics_hidden(services, call, group) for group in groups]
     if call.message.include_authorized_operations:
         add_operations(services, call, groups)
     return groups
 
 
-def _without_secrets(services: CoordinatorServices, call: Describing, group: Any) -> Any:
+def _refuse_if_topics_hidden(services: CoordinatorServices, call: Describing, group: Any) -> Any:
     """Return a group's description, or an authorization error if its assignments name a topic that the client may not describe.
 
     Kafka also refuses the whole group in this case.

@@ -12,13 +12,17 @@ def live_brokers(image: Image, listener: str) -> dict[int, tuple[Broker, Endpoin
 
     As in Kafka, a broker without this listener is left out.
     """
-    return {node: reached for node, reached in known_brokers(image, listener).items() if not reached[0].fenced}
+    return {
+        node: broker_and_endpoint
+        for node, broker_and_endpoint in known_brokers(image, listener).items()
+        if not broker_and_endpoint[0].fenced
+    }
 
 
 def known_brokers(image: Image, listener: str) -> dict[int, tuple[Broker, Endpoint]]:
     """Return all registered brokers that have a listener, including fenced ones, with their endpoints, ordered by node id."""
-    found = ((node, broker, broker.endpoint(listener)) for node, broker in sorted(image.brokers.items()))
-    return {node: (broker, endpoint) for node, broker, endpoint in found if endpoint is not None}
+    candidates = ((node, broker, broker.endpoint(listener)) for node, broker in sorted(image.brokers.items()))
+    return {node: (broker, endpoint) for node, broker, endpoint in candidates if endpoint is not None}
 
 
 def hide_leaders(

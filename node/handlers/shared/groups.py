@@ -57,7 +57,7 @@ def _body(outcome: Outcome, refused: Refused[Body]) -> Body:
 
 async def all_answered(answers: Sequence[Answer], refused: Iterable[Refused[Body]]) -> list[Body]:
     """Wait for several replies of shards, and return their response bodies. `refused` has an error converter for each."""
-    return [_body(await answer, one) for answer, one in zip(answers, refused, strict=True)]
+    return [_body(await answer, on_error) for answer, on_error in zip(answers, refused, strict=True)]
 
 
 async def of_each_group(

@@ -25,5 +25,10 @@ def leader_hint(image: Image, tp: TopicPartition, code: ErrorCode) -> CurrentLea
 
 def endpoints_of(image: Image, listener: str, hints: Iterable[CurrentLeader | None]) -> tuple[NodeEndpoint, ...]:
     """Return the addresses, for one listener, of the live leaders that the hints name."""
-    leaders, live = {hint.leader_id for hint in hints if hint is not None}, live_brokers(image, listener)
-    return tuple(NodeEndpoint(node, at.host, at.port, broker.rack) for node, (broker, at) in live.items() if node in leaders)
+    leaders = {hint.leader_id for hint in hints if hint is not None}
+    live = live_brokers(image, listener)
+    return tuple(
+        NodeEndpoint(node, endpoint.host, endpoint.port, broker.rack)
+        for node, (broker, endpoint) in live.items()
+        if node in leaders
+    )

@@ -51,7 +51,10 @@ class Answer:
     __slots__ = ("_acks", "_client", "_services", "_timeout_ms", "outcomes", "verdicts")
 
     def __init__(self, services: RecordServices, client: Client, *, acks: int, timeout_ms: int) -> None:
-        self._services, self._client, self._acks, self._timeout_ms = services, client, acks, timeout_ms
+        self._services = services
+        self._client = client
+        self._acks = acks
+        self._timeout_ms = timeout_ms
         self.outcomes: list[Outcome] = []
         # Verifications of transactions. Each completes when the coordinator has responded, and its batch is appended or refused.
         self.verdicts: list[Verdict] = []

@@ -14,17 +14,17 @@ def entity_of(parts: Iterable[requests.AlterClientQuotasEntryEntity]) -> QuotaEn
 
     Raises INVALID_REQUEST for an unknown or repeated type, and for an empty name.
     """
-    found: dict[str, str] = {}
+    names_by_field: dict[str, str] = {}
     for part in parts:
         field = FIELDS.get(part.entity_type)
         if field is None:
             raise ClusterError(ErrorCode.invalid_request, f"{part.entity_type!r} has no quotas; allowed are {', '.join(FIELDS)}")
-        if field in found:
+        if field in names_by_field:
             raise ClusterError(ErrorCode.invalid_request, f"the {part.entity_type} is named twice")
         if part.entity_name == "":
             raise ClusterError(ErrorCode.invalid_request, f"the name of the {part.entity_type} is empty; null stands for each")
-        found[field] = DEFAULT_ENTITY if part.entity_name is None else part.entity_name
-    return QuotaEntity(**found)
+        names_by_field[field] = DEFAULT_ENTITY if part.entity_name is None else part.entity_name
+    return QuotaEntity(**names_by_field)
 
 
 def parts_of(entity: QuotaEntity) -> list[responses.AlterClientQuotasEntryEntity]:

@@ -36,11 +36,12 @@ def led_partition(services: ShareServices, call: ShareCall, place: TopicIdPartit
     return partition
 
 
-def _readable_topic(services: ShareServices, call: ShareCall, place: TopicIdPartition) -> str:
+def _readable_topic(services: ShareServices, call: ShareCall, partition_id: TopicIdPartition) -> str:
     """Return the name of a partition's topic. Raises ClusterError if the topic id is unknown or the client may not read it."""
-    image, authorizer = services.image, services.authorizer
-    if (topic := image.topic_names.get(place[0])) is None:
-        raise ClusterError(ErrorCode.unknown_topic_id, f"there is no topic with id {place[0]}")
+    image = services.image
+    authorizer = services.authorizer
+    if (topic := image.topic_names.get(partition_id[0])) is None:
+        raise ClusterError(ErrorCode.unknown_topic_id, f"there is no topic with id {partition_id[0]}")
     if authorizer.is_enforced and authorizer.refuses(call.client, Operation.READ, ResourceType.TOPIC, topic):
         raise not_permitted(call.client, Operation.READ, ResourceType.TOPIC)
     return topic
@@ -53,14 +54,14 @@ def acknowledge(services: ShareServices, call: ShareCall, session: ShareSession,
     error if this node does not lead it or the client may not read it.
     """
     outcomes: Outcomes = {}
-    for place, batches in batches_in(call).items():
+    for partition_id, batches in batches_in(call).items():
         try:
             if batches:
-                outcomes[place] = _acknowledge(services, call, session, place, batches)
+                outcomes[partition_id] = _acknowledge(services, call, session, partition_id, batches)
             elif not is_fetch:
-                led_partition(services, call, place)
+                led_partition(services, call, partition_id)
         except ClusterError as error:
-            outcomes[place] = error.bare()
+            outcomes[partition_id] = error.bare()
     return outcomes
 
 
@@ -68,37 +69,42 @@ def batches_in(call: ShareCall) -> dict[TopicIdPartition, list[AcknowledgmentBat
     """Return the acknowledgment batches of a request, grouped by partition."""
     batches: dict[TopicIdPartition, list[AcknowledgmentBatch]] = {}
     for topic in call.message.topics:
-        for item in topic.partitions:
-            batches.setdefault((topic.topic_id, item.partition_index), []).extend(item.acknowledgement_batches)
+        for partition in topic.partitions:
+            batches.setdefault((topic.topic_id, partition.partition_index), []).extend(partition.acknowledgement_batches)
     return batches
 
 
 def _acknowledge(
-    services: ShareServices, call: ShareCall, session: ShareSession, place: TopicIdPartition, batches: list[AcknowledgmentBatch]
+    services: ShareServices,
+    call: ShareCall,
+    session: ShareSession,
+    partition_id: TopicIdPartition,
+    batches: list[AcknowledgmentBatch],
 ) -> Stored:
     """Apply a member's acknowledgments for one partition, and return a future that completes when they are stored.
 
     If the group keeps locks across leader changes and the share partition is not loaded here, they take the indirect path
     (`shares.indirect`). Raises ClusterError.
     """
-    shares, share = services.shares, services.shares.find(session.group_id, place)
+    shares = services.shares
+    share = services.shares.find(session.group_id, partition_id)
     is_absent = share is None or share.deliveries is None
     if is_absent and services.image.level >= QUEUES and shares.config_of(session.group_id).keeps_locks:
-        _readable_topic(services, call, place)
+        _readable_topic(services, call, partition_id)
         acknowledgments = acknowledgments_in(batches, may_renew=call.message.is_renew_ack)
-        stored = shares.indirect.acknowledge(session.group_id, session.member_id, place, acknowledgments)
-        session.used.pop(place, None)  # closing the session must not release the locks before these are applied
+        stored = shares.indirect.acknowledge(session.group_id, session.member_id, partition_id, acknowledgments)
+        session.used.pop(partition_id, None)  # closing the session must not release the locks before these are applied
     else:
-        partition = led_partition(services, call, place)
+        partition = led_partition(services, call, partition_id)
         acknowledgments = acknowledgments_in(batches, may_renew=call.message.is_renew_ack)
         if share is None:
             raise not_loaded(partition)
         share.acknowledge(session.member_id, acknowledgments)
         stored = share.stored()
-    if place in services.replicas.by_id and any(kind is Kind.RENEW for _, _, kind in acknowledgments):
-        session.used[place] = None  # an inherited lock now ends with this session
-    if place in session.owed:
-        stored.add_done_callback(lambda _: shares.on_acknowledged(session, place))
+    if partition_id in services.replicas.by_id and any(kind is Kind.RENEW for _, _, kind in acknowledgments):
+        session.used[partition_id] = None  # an inherited lock now ends with this session
+    if partition_id in session.owed:
+        stored.add_done_callback(lambda _: shares.on_acknowledged(session, partition_id))
     return stored
 
 
@@ -129,19 +135,24 @@ def response_of(
 
     A partition whose error sends the client to another node gets a leader hint (KIP-951).
     """
-    image, topics, hints = services.image, dict[UUID, list[Fields]](), []
-    for place, fields in partitions.items():
-        if (error := errors.get(place)) is not None:
-            hint = leader_hint(image, TopicPartition(image.topic_names.get(place[0], ""), place[1]), error.code)
+    image = services.image
+    topics = dict[UUID, list[Fields]]()
+    hints = []
+    for partition_id, fields in partitions.items():
+        if (error := errors.get(partition_id)) is not None:
+            hint = leader_hint(image, TopicPartition(image.topic_names.get(partition_id[0], ""), partition_id[1]), error.code)
             if hint is not None:
                 hints.append(hint)
                 fields["current_leader"] = {"leader_id": hint.leader_id, "leader_epoch": hint.leader_epoch}
-        topics.setdefault(place[0], []).append({"partition_index": place[1], "current_leader": NO_HINT} | fields)
+        topics.setdefault(partition_id[0], []).append({"partition_index": partition_id[1], "current_leader": NO_HINT} | fields)
     endpoints = endpoints_of(image, call.client.listener, hints) if hints else ()
     return {
         "acquisition_lock_timeout_ms": services.shares.config_of(group_id).share_record_lock_duration_ms,
-        "responses": [{"topic_id": topic_id, "partitions": items} for topic_id, items in topics.items()],
-        "node_endpoints": [{"node_id": one.node_id, "host": one.host, "port": one.port, "rack": one.rack} for one in endpoints],
+        "responses": [{"topic_id": topic_id, "partitions": entries} for topic_id, entries in topics.items()],
+        "node_endpoints": [
+            {"node_id": endpoint.node_id, "host": endpoint.host, "port": endpoint.port, "rack": endpoint.rack}
+            for endpoint in endpoints
+        ],
     }
 
 

@@ -29,21 +29,26 @@ def authorized_subscription(services: Basics, client: Client, resource: Resource
     A gateway reads with its own permissions, so the client must itself be allowed to read the group and the topic. Raises
     ClusterError.
     """
-    authorizer, name = services.authorizer, resource.name
-    given = {one.key: None if one.operation is ConfigOperation.DELETE else (one.value or "").strip() for one in resource.changes}
-    if TOPIC in given and given[TOPIC] is None:  # the controller accepts this only if the subscription is deleted
-        return resource if OWNER in given else _with(resource, ConfigChange(OWNER, ConfigOperation.DELETE, None))
-    if topic := given.get(TOPIC):
+    authorizer = services.authorizer
+    name = resource.name
+    new_values = {
+        change.key: None if change.operation is ConfigOperation.DELETE else (change.value or "").strip()
+        for change in resource.changes
+    }
+    if TOPIC in new_values and new_values[TOPIC] is None:  # the controller accepts this only if the subscription is deleted
+        return resource if OWNER in new_values else _with(resource, ConfigChange(OWNER, ConfigOperation.DELETE, None))
+    if topic := new_values.get(TOPIC):
         authorizer.require(client, Operation.READ, ResourceType.GROUP, name)
         authorizer.require(client, Operation.READ, ResourceType.TOPIC, topic)
-    owner, held = owner_of(client, services.image), dict(services.image.subscription_configs.get(name, {}))
-    if OWNER in given:
-        if given[OWNER] != owner:  # as a restore does; with this permission, a client can also create users and ACLs
+    owner = owner_of(client, services.image)
+    current = dict(services.image.subscription_configs.get(name, {}))
+    if OWNER in new_values:
+        if new_values[OWNER] != owner:  # as a restore does; with this permission, a client can also create users and ACLs
             authorizer.require(client, Operation.ALTER, ResourceType.CLUSTER)
     elif topic and authorizer.is_enforced and services.image.level >= SUBSCRIPTION_ADDITIONS.level:
-        if URL in given or OWNER not in held:
+        if URL in new_values or OWNER not in current:
             return _with(resource, ConfigChange(OWNER, ConfigOperation.SET, owner))
-        if given.get(STATE) == RUNNING and (reason := why_denied(authorizer, name, held)):
+        if new_values.get(STATE) == RUNNING and (reason := why_denied(authorizer, name, current)):
             remedy = "to become its owner, give its URL again with `quorumlog subscriptions alter`"
             raise ClusterError(ErrorCode.policy_violation, f"subscription {name!r}: {reason}; {remedy}")
     return resource
@@ -61,7 +66,8 @@ def describe_subscription(
 
     The secrets are shown only if they are requested by name, and only to a client that could replace them. Raises ClusterError.
     """
-    name, names = resource.resource_name, resource.configuration_keys or None
+    name = resource.resource_name
+    names = resource.configuration_keys or None
     if shows_secrets := SECRET in (names or ()):
         services.authorizer.require(client, Operation.ALTER_CONFIGS, ResourceType.GROUP, name)
         services.authorizer.require(client, Operation.READ, ResourceType.GROUP, name)
@@ -69,7 +75,7 @@ def describe_subscription(
         if AUTHORIZATION in services.image.subscription_configs.get(name, ()) and AUTHORIZATION not in (names or ()):
             # An older gateway would push without the header, until each record has used up its attempts.
             raise ClusterError(ErrorCode.invalid_request, f"subscription {name!r} has {AUTHORIZATION}: upgrade this program")
-    if (given := services.image.subscription_configs.get(name)) is None:
+    if (settings := services.image.subscription_configs.get(name)) is None:
         return []
-    shown = given.set(STATE, state_of(services.authorizer, name, given))
+    shown = settings.set(STATE, state_of(services.authorizer, name, settings))
     return describe_subscription_config(shown, names=names, shows_secrets=shows_secrets)

@@ -30,7 +30,7 @@ def tenant_entries(services: Basics, client: Client, name: str, names: Sequence[
     Raises CLUSTER_AUTHORIZATION_FAILED, whether the tenant exists or not, unless the client belongs to the tenant or may describe
     the settings of the cluster.
     """
-    own = services.authorizer.tenant_of(client)
-    if own is None or name not in ("", own.name):
+    own_tenant = services.authorizer.tenant_of(client)
+    if own_tenant is None or name not in ("", own_tenant.name):
         services.authorizer.require(client, Operation.DESCRIBE_CONFIGS, ResourceType.CLUSTER)
     return describe_tenant_config(services.image, name, names=names)

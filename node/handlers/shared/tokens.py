@@ -17,7 +17,7 @@ def require_tokens(services: ControllerServices, client: Client) -> str:
 
     Raises ClusterError if the client has not authenticated, has authenticated with a token, or if no secret is configured.
     """
-    protocol = next((one.protocol for one in services.config.listeners if one.name == client.listener), None)
+    protocol = next((listener.protocol for listener in services.config.listeners if listener.name == client.listener), None)
     if protocol in (None, SecurityProtocol.PLAINTEXT) or client.token_id is not None or client.principal == ANONYMOUS:
         raise ClusterError(
             ErrorCode.delegation_token_request_not_allowed,

@@ -25,8 +25,8 @@ async def change_voters(
     """Add, remove or update a voter of the metadata quorum, and return the error code and message for the response."""
     cluster_id = services.config.cluster_id
     if message.cluster_id not in (None, cluster_id):
-        sentence = f"this is cluster {cluster_id!r}, not {message.cluster_id!r}"
-        return {"error_code": ErrorCode.inconsistent_cluster_id, "error_message": sentence}
+        reason = f"this is cluster {cluster_id!r}, not {message.cluster_id!r}"
+        return {"error_code": ErrorCode.inconsistent_cluster_id, "error_message": reason}
     if isinstance(change, UpdateVoter) and services.image.level < ADDRESSES:  # its response has a code, and no message
         return {"error_code": ErrorCode.unsupported_version, "error_message": None}
     try:
