@@ -36,9 +36,9 @@ class ColdReads:
         """
         with suppress(TimeoutError):
             async with asyncio.timeout(WAIT_MAX_S):
-                for place in places:
-                    await self.run(place)
-                    prefetched.note(place)
+                for miss in places:
+                    await self.run(miss)
+                    prefetched.note(miss)
                 return True
         return False
 
@@ -86,8 +86,8 @@ class ColdQueue(Generic[T]):
         """Prefetch the data of each waiting reader in turn, and resume that reader. Runs until it is cancelled."""
         while await self._has_waiting.wait():
             while self._waiting:
-                reader, (place, prefetched) = next(iter(self._waiting.items()))
-                await self._cold_reads.prefetch([place], prefetched)
+                reader, (miss, prefetched) = next(iter(self._waiting.items()))
+                await self._cold_reads.prefetch([miss], prefetched)
                 if self._waiting.pop(reader, None) is not None:
                     self._resume(reader)
             self._has_waiting.clear()

@@ -22,10 +22,10 @@ class CpuWaits:
 
         Return False if the machine does not count the waits.
         """
-        (then, before_s), self._last = self._last, (self._now(), self._waited_s())
+        (last_at, waited_before_s), self._last = self._last, (self._now(), self._waited_s())
         now, waited_s = self._last
-        if before_s is None or waited_s is None or now <= then:
+        if waited_before_s is None or waited_s is None or now <= last_at:
             return False
-        share = (waited_s - before_s) / (now - then)
+        share = (waited_s - waited_before_s) / (now - last_at)
         self._share = max(share, (share + self._share) / 2)  # rises at once, and falls slowly
         return self._share < SHORT_SHARE

@@ -63,9 +63,11 @@ class DiskSpace:
         if self.total < 0:
             self._room = BYTES_MAX
             return
-        least, cached = self.least_free, self.give_way()
-        was_low, self.is_low = self.is_low, self.free + cached < (least + least // 4 if self.is_low else least)
-        self._room = max(0, self.free - least)
+        least_free = self.least_free
+        cached_bytes = self.give_way()
+        was_low = self.is_low
+        self.is_low = self.free + cached_bytes < (least_free + least_free // 4 if self.is_low else least_free)
+        self._room = max(0, self.free - least_free)
         if self.is_low and not was_low:
             logger.error("%s", self.warning())
             self.on_low()
@@ -76,8 +78,8 @@ class DiskSpace:
         """Return a message that describes the lack of disk space, or None if there is enough."""
         if not self.is_low:
             return None
-        least = self.least_free
+        least_free = self.least_free
         return (
-            f"the disk has {self.free // MIB} MiB free of {self.total // MIB}, least {least // MIB} (disk_free_min_bytes): "
-            f"records are refused until there are {(least + least // 4) // MIB} MiB"
+            f"the disk has {self.free // MIB} MiB free of {self.total // MIB}, least {least_free // MIB} (disk_free_min_bytes): "
+            f"records are refused until there are {(least_free + least_free // 4) // MIB} MiB"
         )

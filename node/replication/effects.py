@@ -82,8 +82,8 @@ class Effects:
         self.flusher = Flusher(store, journal, clock, flush_worker, store_worker, tasks, on_flushed=self._on_flushed)
         self._snapshots = DerivedSaver(tasks)
         self._listeners: dict[str, list[Listener]] = {name: [] for name in vars(Listener) if not name.startswith("_")}
-        self._of_appends = self._listeners["on_appended"]
-        self._of_watermarks = self._listeners["on_watermarks"]
+        self._append_listeners = self._listeners["on_appended"]
+        self._watermark_listeners = self._listeners["on_watermarks"]
         self.of_acknowledgments = self._listeners["on_acknowledged"]
 
     def subscribe(self, listener: Listener) -> None:
@@ -99,7 +99,7 @@ class Effects:
         """
         progress = partition.take_progress()
         if appended:  # before the flusher, because the followers need longer than the local sync
-            for listener in self._of_appends:
+            for listener in self._append_listeners:
                 listener.on_appended(partition, appended)
         if progress.needs_flush:
             self.flusher.mark(partition)
@@ -159,12 +159,12 @@ class Effects:
 
     # --- inside
 
-    def _change_role(self, partition: Partition, before: Role) -> None:
+    def _change_role(self, partition: Partition, old_role: Role) -> None:
         tp = partition.tp
-        if before is Role.LEADER and partition.role is not Role.LEADER:
-            moved = ClusterError(ErrorCode.not_leader_or_follower, f"{tp} is now led by node {partition.leader_id}")
-            self.committed.fail(tp, moved)
-            self.flushed.fail(tp, moved)
+        if old_role is Role.LEADER and partition.role is not Role.LEADER:
+            moved_error = ClusterError(ErrorCode.not_leader_or_follower, f"{tp} is now led by node {partition.leader_id}")
+            self.committed.fail(tp, moved_error)
+            self.flushed.fail(tp, moved_error)
         self.reads.wake(tp)
         self._report_role(partition)
 
@@ -174,7 +174,9 @@ class Effects:
 
     def _check_isr(self, partition: Partition) -> None:
         """Handle a new ISR: a leader fails the waiting producers if the set is too small, a follower wakes its fetches."""
-        tp, isr, needed = partition.tp, partition.isr, partition.min_insync_replicas
+        tp = partition.tp
+        isr = partition.isr
+        needed = partition.min_insync_replicas
         if partition.role is not Role.LEADER:
             self.reads.wake(tp)  # a replica that has left the ISR sends its consumers back to the leader
         elif len(isr) < needed:
@@ -185,7 +187,7 @@ class Effects:
         self.reads.wake(partition.tp)  # consumers may read from followers, too (KIP-392)
         if partition.status.role is Role.LEADER:
             self.committed.release(partition.tp, partition.replica.high_watermark)
-            for listener in self._of_watermarks:
+            for listener in self._watermark_listeners:
                 listener.on_watermarks(partition)
 
     def _on_flushed(self, partition: Partition) -> None:

@@ -42,14 +42,15 @@ class Flusher:
     ) -> None:
         self._store = store
         self._journal = journal
-        self._worker, self._store_worker = worker, store_worker
+        self._worker = worker
+        self._store_worker = store_worker
         self._store_sync: asyncio.Task[None] | None = None
         self._on_flushed = on_flushed
         self._tasks = tasks
         self._clock = clock
         self._store_synced_at = clock.now()
         self._checkpointed_at = float("-inf")
-        self._unwritten: dict[Partition, Flush] = {}  # each partition's last flush, if it has no checkpoint yet
+        self._without_checkpoint: dict[Partition, Flush] = {}  # each partition's last flush, if it has no checkpoint yet
         self._dirty: dict[Partition, None] = {}  # the partitions that the next round syncs
         self._task: asyncio.Task[None] | None = None
         self._wakeup = Wakeup()
@@ -69,7 +70,7 @@ class Flusher:
     def forget(self, partition: Partition) -> None:
         """Drop the pending sync and checkpoint of a partition that is being closed or deleted."""
         self._dirty.pop(partition, None)
-        self._unwritten.pop(partition, None)
+        self._without_checkpoint.pop(partition, None)
 
     async def round_over(self) -> None:
         """Wait for the end of the running round. After that, no thread uses a partition that was forgotten before."""
@@ -91,7 +92,7 @@ class Flusher:
     async def _run(self) -> None:
         """Run rounds until each write has a sync and a checkpoint. Without one, recovery would take damage for a torn write."""
         try:
-            while self._dirty or (self._unwritten and not self._is_closing):
+            while self._dirty or (self._without_checkpoint and not self._is_closing):
                 if self._dirty or self._is_checkpoint_due():
                     await self._round()
                 else:
@@ -102,12 +103,13 @@ class Flusher:
 
     async def _round(self) -> None:
         """Sync all dirty partitions, write the checkpoints that are due, and call `on_flushed` for each synced partition."""
-        dirty, self._dirty = self._dirty, {}
-        begun = {partition: flush for partition in dirty if (flush := partition.flushes.begin()) is not None}
-        self._unwritten.update(begun)
+        dirty = self._dirty
+        self._dirty = {}
+        flush_by_partition = {partition: flush for partition in dirty if (flush := partition.flushes.begin()) is not None}
+        self._without_checkpoint.update(flush_by_partition)
         checkpoints = self._due_checkpoints()
-        if begun or checkpoints:
-            flushes = list(begun.values())
+        if flush_by_partition or checkpoints:
+            flushes = list(flush_by_partition.values())
             write_to_journal(flushes, self._journal)
             self._is_syncing = True
             try:
@@ -117,7 +119,7 @@ class Flusher:
             self._round_over.set()  # wakes those that wait now
             self._round_over.clear()
         self.rounds += 1
-        for partition, flush in begun.items():
+        for partition, flush in flush_by_partition.items():
             partition.flushes.end(flush)
             self._on_flushed(partition)
         if checkpoints and self._store_sync is None and self._clock.now() - self._store_synced_at >= STORE_SYNC_INTERVAL_S:
@@ -129,13 +131,14 @@ class Flusher:
         self._store_sync, self._store_synced_at = None, self._clock.now()
 
     def _is_checkpoint_due(self) -> bool:
-        return bool(self._unwritten) and self._clock.now() - self._checkpointed_at >= CHECKPOINT_INTERVAL_S
+        return bool(self._without_checkpoint) and self._clock.now() - self._checkpointed_at >= CHECKPOINT_INTERVAL_S
 
     def _due_checkpoints(self) -> list[Flush]:
         if not self._is_checkpoint_due():
             return []
         self._checkpointed_at = self._clock.now()
-        due, self._unwritten = self._unwritten, {}
+        due = self._without_checkpoint
+        self._without_checkpoint = {}
         return list(due.values())
 
     def _sync(self, flushes: list[Flush], checkpoints: list[Flush]) -> None:

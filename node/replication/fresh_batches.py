@@ -41,7 +41,8 @@ class FreshBatches:
     def take(self, max_bytes: int) -> Batches:
         """Remove and return the oldest batches: at least one, and then as many as fit into `max_bytes`."""
         buffers: list[Buffer] = []
-        size, next_offset = 0, -1
+        size = 0
+        next_offset = -1
         while self._batches and (not buffers or size + self._batches[0].size <= max_bytes):
             batch = self._batches.popleft()
             buffers += batch.buffers

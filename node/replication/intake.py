@@ -19,6 +19,6 @@ class Intake:
 
     def was_high(self) -> bool:
         """Return whether this node has received more than BUSY_BYTES_PER_S from its leaders since the last call."""
-        (bytes_before, then), self._last = self._last, (self._replicas.received_bytes, self._clock.now())
+        (bytes_before, last_at), self._last = self._last, (self._replicas.received_bytes, self._clock.now())
         received_bytes, now = self._last
-        return received_bytes - bytes_before > BUSY_BYTES_PER_S * (now - then)
+        return received_bytes - bytes_before > BUSY_BYTES_PER_S * (now - last_at)

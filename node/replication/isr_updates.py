@@ -70,7 +70,7 @@ class IsrUpdates:
         self._clock = clock
         self._interval_s = interval_s
         self._rounds_to_skip = 0
-        self._searched_with: Mapping[NodeId, Broker] | None = None  # the image's brokers at the last search
+        self._brokers_at_last_search: Mapping[NodeId, Broker] | None = None  # the image's brokers at the last search
         self._full: dict[Partition, None] = {}  # partitions that refused records for lack of disk space
         self._task: asyncio.Task[None] | None = None
 
@@ -104,8 +104,10 @@ class IsrUpdates:
             self._schedule.review_all()
             return
         for record in records:
-            if isinstance(record, PartitionChange) and (here := self._replicas.by_id.get((record.topic_id, record.partition))):
-                self._changes.note(here)
+            if isinstance(record, PartitionChange) and (
+                partition := self._replicas.by_id.get((record.topic_id, record.partition))
+            ):
+                self._changes.note(partition)
 
     async def _next_round(self) -> None:
         """Wait for the next round that has work. Skipped rounds do not shift the times of later ones."""
@@ -129,11 +131,13 @@ class IsrUpdates:
     async def _propose(self) -> None:
         """Check the ISRs of all due partitions, and propose changes. If none is needed, skip some of the next rounds."""
         brokers = self._cluster.image.brokers
-        if self._rounds_to_skip and brokers is self._searched_with:  # otherwise a node may have returned
+        if self._rounds_to_skip and brokers is self._brokers_at_last_search:  # otherwise a node may have returned
             self._rounds_to_skip -= 1
             return
-        self._rounds_to_skip, self._searched_with = 0, brokers
-        is_at_rest, count = True, 0
+        self._rounds_to_skip = 0
+        self._brokers_at_last_search = brokers
+        is_at_rest = True
+        count = 0
         async for part in self._schedule.in_parts():
             count += len(part)
             is_at_rest &= not await self._propose_for(part)
@@ -145,9 +149,10 @@ class IsrUpdates:
 
         Return whether a change was proposed, or a follower is awaited.
         """
-        now, excluded = self._clock.now(), excluded_nodes(self._cluster.image)
+        now = self._clock.now()
+        excluded = excluded_nodes(self._cluster.image)
         wanted: dict[PartitionKey, tuple[Partition, tuple[int, ...]]] = {}
-        held: dict[PartitionKey, tuple[int, ...]] = {}
+        old_isrs: dict[PartitionKey, tuple[int, ...]] = {}
         awaited: list[tuple[Partition, NodeId]] = []
         for partition in partitions:
             if partition.role is not Role.LEADER or self._is_settled(partition):
@@ -156,7 +161,7 @@ class IsrUpdates:
                 isr = partition.leader.isr_wanted(now)
                 if isr is not None and (isr := self._admitted(partition, isr, excluded)) != partition.isr:
                     key = partition.topic_id, partition.tp.partition
-                    wanted[key], held[key] = (partition, isr), partition.isr
+                    wanted[key], old_isrs[key] = (partition, isr), partition.isr
                 elif len(partition.isr) < len(partition.replicas):
                     awaited += self._await_close_followers(partition, now, excluded)
         if awaited:
@@ -173,25 +178,27 @@ class IsrUpdates:
         summary = Summary(logger)
         for result in reply.partitions:
             key = result.topic_id, result.partition
-            self._on_result(wanted[key][0], held[key], result, summary)
+            self._on_result(wanted[key][0], old_isrs[key], result, summary)
         summary.log()
         return True
 
     def _is_settled(self, partition: Partition) -> bool:
         """Return whether the ISR needs no check: its members have the whole log, and the other replicas are fenced."""
-        replica, is_live = partition.replica, self._cluster.image.is_live
+        replica = partition.replica
+        is_live = self._cluster.image.is_live
         if len(replica.isr) == len(replica.replicas) and replica.is_at_rest():
             return True
-        complete, isr = replica.replicas_with(replica.log_end_offset), replica.isr
+        complete = replica.replicas_with(replica.log_end_offset)
+        isr = replica.isr
         return all(node in complete if node in isr else not is_live(node) for node in replica.replicas)
 
     def _await_close_followers(
         self, partition: Partition, now: float, excluded: frozenset[NodeId]
     ) -> list[tuple[Partition, NodeId]]:
         """Let commits wait for followers that have nearly caught up, so that they can join the ISR. Return these followers."""
-        close = partition.replica.close_followers(now)
-        admitted = self._admitted(partition, (*partition.isr, *close), excluded) if close else ()
-        awaited = [node for node in close if node in admitted]
+        close_followers = partition.replica.close_followers(now)
+        admitted = self._admitted(partition, (*partition.isr, *close_followers), excluded) if close_followers else ()
+        awaited = [node for node in close_followers if node in admitted]
         for node in awaited:
             partition.replica.await_follower(node)
         return [(partition, node) for node in awaited]
@@ -204,7 +211,8 @@ class IsrUpdates:
 
     def _admitted(self, partition: Partition, isr: tuple[NodeId, ...], excluded: frozenset[NodeId]) -> tuple[NodeId, ...]:
         """Return `isr` without the new members that the controller would refuse or remove: fenced, stopping, or on probation."""
-        image, members = self._cluster.image, list(isr)
+        image = self._cluster.image
+        members = list(isr)
         state = image.partition(*partition.tp)
         for node in sorted(set(isr) - set(partition.isr)):
             broker = image.broker(node)
@@ -217,13 +225,13 @@ class IsrUpdates:
                 members.remove(node)
         return tuple(members)
 
-    def _on_result(self, partition: Partition, held: tuple[int, ...], result: IsrResult, summary: Summary) -> None:
+    def _on_result(self, partition: Partition, old_isr: tuple[int, ...], result: IsrResult, summary: Summary) -> None:
         if result.error_code is ErrorCode.none:
             state: PartitionState | None = result.state
             assert state is not None
-            came = [(f"node {node} is in sync in", "more") for node in sorted(set(state.isr) - set(held))]
-            went = [(f"node {node} is in sync in", "less") for node in sorted(set(held) - set(state.isr))]
-            summary.add(came + went, "%s: in sync are %s", partition.tp, list(state.isr))
+            joined = [(f"node {node} is in sync in", "more") for node in sorted(set(state.isr) - set(old_isr))]
+            left = [(f"node {node} is in sync in", "less") for node in sorted(set(old_isr) - set(state.isr))]
+            summary.add(joined + left, "%s: in sync are %s", partition.tp, list(state.isr))
             return
         summary.add([("the ISRs of", "stay")], "%s: ISR not changed: %s", partition.tp, result.error_message)
         # A refusal for a stale epoch may answer a repeated proposal whose first copy was committed: the metadata will show it.
@@ -235,7 +243,7 @@ class IsrUpdates:
         unreported = self._replicas.repairs.unreported
         for partition in list(unreported):
             if not partition.status.is_retired:
-                reply = await self._controller.request(self._damage_of(partition), timeout_s=REQUEST_TIMEOUT_S)
+                reply = await self._controller.request(self._damage_report(partition), timeout_s=REQUEST_TIMEOUT_S)
                 assert isinstance(reply, ReportDamageReply)
                 if not reply.excluded:
                     self._on_not_excluded(partition)
@@ -252,26 +260,28 @@ class IsrUpdates:
 
         Such a replica joins the ISR again when it has room.
         """
-        full, self._full = self._full, {}
+        full = self._full
+        self._full = {}
         for partition in full:
             if partition.role is Role.LEADER and len(partition.isr) > partition.min_insync_replicas:
                 logger.warning("%s: no room for its records here; another replica is to lead", partition.tp)
-                await self._controller.request(self._damage_of(partition), timeout_s=REQUEST_TIMEOUT_S)
+                await self._controller.request(self._damage_report(partition), timeout_s=REQUEST_TIMEOUT_S)
 
-    def _damage_of(self, partition: Partition) -> ReportDamage:
-        node_id, torn_tail = self._replicas.node_id, None
+    def _damage_report(self, partition: Partition) -> ReportDamage:
+        node_id = self._replicas.node_id
+        torn_tail = None
         if partition.damage is not None and not partition.damage.is_certain:
             position = partition.follower.position()
             torn_tail = TornTail(node_id, position.last_epoch, position.fetch_offset)
         return ReportDamage(node_id, self._session.broker_epoch, partition.topic_id, partition.tp.partition, torn_tail)
 
     def _proposal(self, partition: Partition, isr: tuple[NodeId, ...]) -> IsrProposal:
-        own = {self._replicas.node_id: self._session.broker_epoch}
+        own_epoch = {self._replicas.node_id: self._session.broker_epoch}
         return IsrProposal(
             topic_id=partition.topic_id,
             partition=partition.tp.partition,
             leader_epoch=partition.leader_epoch,
             partition_epoch=partition.partition_epoch,
             new_isr=isr,
-            broker_epochs=tuple(own.get(node, self._leader_side.broker_epoch_of(partition, node)) for node in isr),
+            broker_epochs=tuple(own_epoch.get(node, self._leader_side.broker_epoch_of(partition, node)) for node in isr),
         )

@@ -48,7 +48,8 @@ class LogGrowth:
             records = max(1, partition.log_end_offset - partition.log.start_offset)
             new_records = max(0, partition.log_end_offset - self.end_offset)
             self.bytes_per_s = round(new_records * partition.size / records / seconds)
-            self.end_offset, self.at = partition.log_end_offset, now
+            self.end_offset = partition.log_end_offset
+            self.at = now
         self.is_idle = self.bytes_per_s == 0 and self.end_offset == partition.log_end_offset
         return self.bytes_per_s
 
@@ -71,14 +72,17 @@ class LoadReports:
         self._measured_at = 0.0
 
     async def run(self) -> None:
-        reported_to, due_at, is_done = -1, 0.0, False
+        reported_to = -1
+        due_at = 0.0
+        is_done = False
         while True:
             await sleep(CHECK_S)
             target = self._session.controller
             if not self._session.is_fresh or (target == reported_to and self._clock.now() < due_at):
                 continue
             is_done = await self._report(only_changes=is_done and target == reported_to and self._has_level(ONLY_CHANGES))
-            reported_to, due_at = target, self._clock.now() + (INTERVAL_S if is_done else RETRY_S)
+            reported_to = target
+            due_at = self._clock.now() + (INTERVAL_S if is_done else RETRY_S)
 
     async def _report(self, *, only_changes: bool) -> bool:
         """Send one load report, and return whether the controller has accepted it."""
@@ -92,17 +96,19 @@ class LoadReports:
     async def _send_parts(self, *, only_changes: bool) -> None:
         if not only_changes:
             self._schedule.review_all()
-        last_at, self._measured_at = self._measured_at, self._clock.now()
+        last_report_at = self._measured_at
+        self._measured_at = self._clock.now()
         topics: list[TopicLoads] = []
         async for part in self._schedule.in_parts():
             if topics and self._has_level(SERVICES):  # an older controller would take the first part for the whole report
                 await self._send(topics, has_more=True, only_changes=only_changes)
                 topics = []
-            topics += self._measure(part, last_at)
+            topics += self._measure(part, last_report_at)
         await self._send(topics, has_more=False, only_changes=only_changes)
 
-    def _measure(self, partitions: Iterable[Partition], last_at: float) -> list[TopicLoads]:
-        now, topics = self._clock.now(), defaultdict(list)
+    def _measure(self, partitions: Iterable[Partition], last_report_at: float) -> list[TopicLoads]:
+        now = self._clock.now()
+        topics = defaultdict(list)
         for partition in partitions:
             growth = self._growth.pop(partition, None)
             if partition.role is not Role.LEADER:
@@ -110,7 +116,7 @@ class LoadReports:
                 continue
             growth = self._growth[partition] = growth or LogGrowth(partition.log_end_offset, now)
             if growth.is_idle:
-                growth.at = last_at  # it was unchanged until the last report
+                growth.at = last_report_at  # it was unchanged until the last report
             topics[partition.topic_id].append((partition.tp.partition, partition.size, growth.measure(partition, now)))
             if growth.is_idle:
                 self._schedule.postpone(partition)

@@ -40,7 +40,8 @@ def decode_leader_message(data: bytes) -> Sections:
         raise BadMessage(f"header of {end - LENGTH.size} bytes does not parse: {error}") from error
     sections = []
     for section in message.sections:
-        start, end = end, end + section.size
+        start = end
+        end = end + section.size
         sections.append((section, view[start:end]))
     if end != view.nbytes:
         raise BadMessage(f"{len(data)} bytes, but header and sections say otherwise")

@@ -84,7 +84,8 @@ class Openings:
             self._open_some({key: self.waiting.pop(key) for key in keys}, self._summary)
             await sleep(PAUSE_S)
         self._summary.log(cause)
-        self._summary, self._task = Summary(logger), None
+        self._summary = Summary(logger)
+        self._task = None
         self._on_all_open()
 
     def _put_blank(self, keys: Sequence[PartitionKey]) -> None:

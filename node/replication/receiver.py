@@ -157,7 +157,7 @@ class ReplicaReceiver:
                 try:
                     await stream.receive_each(self._on_message)
                 except _Interrupted as interrupted:
-                    await self._continue_slowly(interrupted.sections)
+                    await self._apply_with_thread(interrupted.sections)
         except (PeerGone, BadMessage) as error:
             logger.info("replication stream to node %d ended: %s", self.leader, error)
         finally:
@@ -187,7 +187,8 @@ class ReplicaReceiver:
 
         They would not continue the log, and the gap would look like a compaction.
         """
-        if (handle := self._handles.get(partition, -1)) >= 0:
+        handle = self._handles.get(partition, -1)
+        if handle >= 0:
             self._handles[partition] = -1
             del self._partitions[handle]
             self._ends.append(handle)
@@ -217,7 +218,9 @@ class ReplicaReceiver:
         loop = asyncio.get_running_loop()
         due_in_s = self._sent_at + self._ping_s - loop.time()
         if due_in_s <= 0:
-            self._uncommitted = {one: None for one in self._uncommitted if one.high_watermark < one.flushed_offset}
+            self._uncommitted = {
+                partition: None for partition in self._uncommitted if partition.high_watermark < partition.flushed_offset
+            }
             for partition in self._uncommitted:
                 self.acknowledge(partition)
             due_in_s = self._ping_s
@@ -281,27 +284,31 @@ class ReplicaReceiver:
     # --- messages of the leader
 
     def _on_message(self, data: bytes) -> None:
-        sections, wall_ms = decode_leader_message(data), self._clock.wall_ms()
-        for at, (section, records) in enumerate(sections):
-            if (partition := self._partitions.get(section.handle)) is None:
+        sections = decode_leader_message(data)
+        wall_ms = self._clock.wall_ms()
+        for index, (section, records) in enumerate(sections):
+            partition = self._partitions.get(section.handle)
+            if partition is None:
                 continue
             event_ids = None
             if records and partition.dedup is not None:
                 event_ids = fetched_ids_at_once(records, partition.settings.decompressed_bytes_max)
                 if event_ids is None:
-                    raise _Interrupted(sections[at:])
+                    raise _Interrupted(sections[index:])
             self._take(partition, section, records, event_ids, wall_ms)
         if self._summary.is_due:
             self._summary.log()
             self._summary = Summary(logger)
 
-    async def _continue_slowly(self, sections: Sections) -> None:
+    async def _apply_with_thread(self, sections: Sections) -> None:
         """Apply the remaining sections of a message, and decompress their event ids in a thread."""
         for section, records in sections:
-            partition, event_ids = self._partitions.get(section.handle), None
+            partition = self._partitions.get(section.handle)
+            event_ids = None
             if partition is not None and partition.dedup is not None:
                 event_ids = await self._run_in_thread(partial(fetched_ids, records, partition.settings.decompressed_bytes_max))
-            if (partition := self._partitions.get(section.handle)) is not None:
+            partition = self._partitions.get(section.handle)
+            if partition is not None:
                 self._take(partition, section, records, event_ids, self._clock.wall_ms())
 
     def _take(
@@ -311,7 +318,8 @@ class ReplicaReceiver:
 
         The section is ignored if its leader epoch has ended.
         """
-        if (leader_epoch := section.leader_epoch) != partition.replica.leader_epoch:
+        leader_epoch = section.leader_epoch
+        if leader_epoch != partition.replica.leader_epoch:
             return
         try:
             if not records and section.HasField("refusal"):
@@ -333,7 +341,7 @@ class ReplicaReceiver:
         self._refusals.pop(partition, None)
         self._replicas.effects.perform(partition)
         if records:
-            self._brake(partition, len(records))
+            self._count_and_throttle(partition, len(records))
             if not partition.settings.fsync:  # no flush round follows
                 self._replicas.effects.follower_flushed(partition)
 
@@ -343,14 +351,16 @@ class ReplicaReceiver:
                 partition.follower.on_diverging(
                     section.leader_epoch, Diverging(section.diverging.epoch, section.diverging.end_offset)
                 )
-                what = "%s: log cut to offset %d to match the leader"
-                self._summary.add([("cuts", "to match their leader")], what, partition.tp, partition.log_end_offset)
+                log_format = "%s: log cut to offset %d to match the leader"
+                self._summary.add([("cuts", "to match their leader")], log_format, partition.tp, partition.log_end_offset)
                 self._replicas.effects.perform(partition)
                 self._begin(partition)
             case "reset_offset":
                 partition.follower.reset(section.leader_epoch, section.reset_offset)
-                what = "%s: behind the leader's log start, begins again at %d"
-                self._summary.add([("begins", "again at their leader's log start")], what, partition.tp, section.reset_offset)
+                log_format = "%s: behind the leader's log start, begins again at %d"
+                self._summary.add(
+                    [("begins", "again at their leader's log start")], log_format, partition.tp, section.reset_offset
+                )
                 self._replicas.effects.perform(partition)
                 self._begin(partition)
             case "producers":
@@ -361,9 +371,9 @@ class ReplicaReceiver:
             ):
                 pass  # truncated at the damage, and begun again
             case "error_code":
-                why = _name_of(section.error_code)
-                kind = (f"node {self.leader} refused", f"({why})")
-                self._summary.add([kind], "%s: node %d refused: %s", partition.tp, self.leader, why)
+                error_name = _name_of(section.error_code)
+                kind = (f"node {self.leader} refused", f"({error_name})")
+                self._summary.add([kind], "%s: node %d refused: %s", partition.tp, self.leader, error_name)
                 self._begin_later(partition)
 
     # --- throttle and disk space
@@ -374,7 +384,7 @@ class ReplicaReceiver:
         self._pauses.clear()
         self._resumes.clear()
 
-    def _brake(self, partition: Partition, size: int) -> None:
+    def _count_and_throttle(self, partition: Partition, size: int) -> None:
         """Count the received bytes, and request the leader to pause if the disk is full or the throttle is exceeded."""
         self._replicas.received_bytes += size
         if not self._has_room_for(partition, size):

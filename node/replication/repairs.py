@@ -33,7 +33,8 @@ class Repairs(Listener):
 
     def on_damaged(self, partition: Partition) -> None:
         """Repair this replica, or report once that it must not count as complete."""
-        state, damage = self._state_of(partition), partition.damage
+        state = self._state_of(partition)
+        damage = partition.damage
         assert damage is not None, partition.tp
         if state is not None and self._may_repair(partition, state):
             self._reported.pop(partition, None)  # if it counts as complete again, the damage is reported again
@@ -41,8 +42,8 @@ class Repairs(Listener):
         elif self._reported.get(partition) != damage:
             self._reported[partition] = damage
             self.unreported[partition] = None
-            what = "is damaged at" if damage.is_certain else "may have lost records from"
-            logger.error("%s %s offset %s: %s", partition.tp, what, damage.offset, damage.reason)
+            problem = "is damaged at" if damage.is_certain else "may have lost records from"
+            logger.error("%s %s offset %s: %s", partition.tp, problem, damage.offset, damage.reason)
 
     def on_refused(self, partition: Partition) -> None:
         """Report the damage again, after the controller has refused to exclude the replica.
@@ -85,7 +86,7 @@ class Repairs(Listener):
     @property
     def led_count(self) -> int:
         """The number of damaged partitions that this node leads. They refuse records."""
-        return sum(one.damage is not None and one.role is Role.LEADER for one in self._reported)
+        return sum(partition.damage is not None and partition.role is Role.LEADER for partition in self._reported)
 
     def forget(self, partition: Partition) -> None:
         """Drop the repair state of a partition that leaves this node."""

@@ -74,8 +74,10 @@ class Replicas:
         self.by_id: dict[PartitionKey, Partition] = {}
         self.journal = Journal(disk)
         self.effects = Effects(store, self.journal, clock, flush_worker, store_worker or flush_worker, tasks)
-        self.committed, self.flushed = self.effects.committed, self.effects.flushed
-        self.reads, self.low_watermarks = self.effects.reads, self.effects.low_watermarks
+        self.committed = self.effects.committed
+        self.flushed = self.effects.flushed
+        self.reads = self.effects.reads
+        self.low_watermarks = self.effects.low_watermarks
         self.cold_reads = ColdReads(read_workers)  # for followers and coordinators, which must not wait behind consumers
         self.repairs = Repairs(node_id, self.effects)
         self._openings = Openings(
@@ -120,7 +122,9 @@ class Replicas:
     def of_topic(self, topic: str, image: Image) -> list[Partition]:
         """Return the local replicas of a topic, ordered by partition index."""
         count = len(image.topics[topic].partitions) if topic in image.topics else 0
-        return [one for index in range(count) if (one := self.partitions.get(TopicPartition(topic, index))) is not None]
+        return [
+            partition for index in range(count) if (partition := self.partitions.get(TopicPartition(topic, index))) is not None
+        ]
 
     def in_parts(self) -> InParts[Partition]:
         """Return an asynchronous iterator over all local partitions, in chunks.
@@ -145,25 +149,28 @@ class Replicas:
             broker = image.broker(self.node_id)
             if broker is None or broker.incarnation_id != self._incarnation_id:
                 return
-            self.is_registered, records = True, None
+            self.is_registered = True
+            records = None
         if records is None:
             self._reconcile(image, self._all_keys(image) | self.by_id.keys(), cause_of(None))
             self._apply_configs(image, self.by_id.values())
             return
-        if touched := self._touched(records):
-            created = {(one.state.topic_id, one.state.partition) for one in records if isinstance(one, PartitionRecord)}
+        if touched := self._affected_keys(records):
+            created = {
+                (record.state.topic_id, record.state.partition) for record in records if isinstance(record, PartitionRecord)
+            }
             self._reconcile(image, touched, cause_of(records), created)
         self.image = self.repairs.image = image
         topics = {record.name for record in records if isinstance(record, ConfigRecord) and record.kind == "topic"}
         if any(isinstance(record, ConfigRecord) and record.kind == "broker" for record in records):
             self._apply_configs(image, self.by_id.values())
         elif topics:
-            self._apply_configs(image, [p for p in self.by_id.values() if p.tp.topic in topics])
+            self._apply_configs(image, [partition for partition in self.by_id.values() if partition.tp.topic in topics])
 
-    def _touched(self, records: tuple[Record, ...]) -> set[PartitionKey]:
+    def _affected_keys(self, records: tuple[Record, ...]) -> set[PartitionKey]:
         """Return the keys of the partitions that these metadata records affect."""
         keys: set[PartitionKey] = set()
-        whole: set[UUID] = set()
+        whole_topic_ids: set[UUID] = set()
         for record in records:
             match record:
                 case PartitionRecord(state=state):
@@ -173,10 +180,10 @@ class Replicas:
                 ):
                     keys.add((topic_id, partition))
                 case RemoveTopic(topic_id=topic_id) | MirroredRecord(topic_id=topic_id):
-                    whole.add(topic_id)
+                    whole_topic_ids.add(topic_id)
                 case _:
                     pass
-        return keys | {key for key in self.by_id if key[0] in whole} if whole else keys
+        return keys | {key for key in self.by_id if key[0] in whole_topic_ids} if whole_topic_ids else keys
 
     @staticmethod
     def _all_keys(image: Image) -> set[PartitionKey]:
@@ -187,17 +194,19 @@ class Replicas:
     ) -> None:
         """Open, update or remove each of these partitions, so that it matches the image."""
         self.image = self.repairs.image = image
-        summary, closed = Summary(logger), []
+        summary = Summary(logger)
+        to_open = []
         for key in sorted(keys, key=lambda key: (key[0].int, key[1])):
-            state, partition = _state_in(image, key), self.by_id.get(key)
+            state = _state_in(image, key)
+            partition = self.by_id.get(key)
             if state is None or self.node_id not in state.replicas:
                 if partition is not None:
                     self._remove(partition, summary, is_elsewhere=state is not None)
             elif partition is not None:
                 self._apply_state(partition, state, summary)
             elif key not in self._deleting:
-                closed.append(key)
-        self._openings.open(closed, created, summary, cause)
+                to_open.append(key)
+        self._openings.open(to_open, created, summary, cause)
         summary.log(cause)
 
     def _apply_state(self, partition: Partition, state: PartitionState, summary: Summary) -> None:
@@ -220,7 +229,9 @@ class Replicas:
             )  # fmt: skip
 
     def _open_some(self, is_blank: Mapping[PartitionKey, bool], summary: Summary) -> None:
-        image, unsaved, opened = self.image, Unsaved(self._disk, self._store), []
+        image = self.image
+        unsaved = Unsaved(self._disk, self._store)
+        opened = []
         assert image is not None
         for key in is_blank:
             state = _state_in(image, key)
@@ -256,11 +267,11 @@ class Replicas:
         return partition
 
     def _remove(self, partition: Partition, summary: Summary, *, is_elsewhere: bool) -> None:
-        why, suffix = ("it was moved", "that were moved to other nodes") if is_elsewhere else ("its topic was", "")
-        summary.add([("deletes", suffix)], "%s: deleted, because %s", partition.tp, why)
-        gone = ClusterError(ErrorCode.unknown_topic_or_partition, f"{partition.tp} was deleted")
-        moved = ClusterError(ErrorCode.not_leader_or_follower, f"{partition.tp} was moved away from node {self.node_id}")
-        self.effects.detach(partition, moved if is_elsewhere else gone)
+        reason, suffix = ("it was moved", "that were moved to other nodes") if is_elsewhere else ("its topic was", "")
+        summary.add([("deletes", suffix)], "%s: deleted, because %s", partition.tp, reason)
+        deleted_error = ClusterError(ErrorCode.unknown_topic_or_partition, f"{partition.tp} was deleted")
+        moved_error = ClusterError(ErrorCode.not_leader_or_follower, f"{partition.tp} was moved away from node {self.node_id}")
+        self.effects.detach(partition, moved_error if is_elsewhere else deleted_error)
         self.repairs.forget(partition)
         if self.partitions.get(partition.tp) is partition:
             del self.partitions[partition.tp]
@@ -278,7 +289,8 @@ class Replicas:
     async def _delete_idle(self) -> None:
         """Delete the files of removed partitions in chunks, because thousands of them take seconds."""
         while self._idle:
-            part, self._idle = self._idle[:DELETED_AT_ONCE_MAX], self._idle[DELETED_AT_ONCE_MAX:]
+            part = self._idle[:DELETED_AT_ONCE_MAX]
+            self._idle = self._idle[DELETED_AT_ONCE_MAX:]
             self._delete(part)
             keys = [(partition.topic_id, partition.tp.partition) for partition in part]
             self._deleting.difference_update(keys)
@@ -316,30 +328,36 @@ class Replicas:
 
     async def _search_strays(self) -> None:
         self._disk.delete(DELETING_DIRECTORY)  # a crash may have interrupted a deletion
-        size, keys, names = self._settings.handled_at_once_max, list[PartitionKey](), dict[str, PartitionKey]()
-        async for stored in InParts(stored_partitions(self._store), size):  # an empty log has no directory
-            keys += (key for key in stored if not self._is_in_use(key))
-        async for listed in InParts(self._disk.list(LOGS_DIRECTORY), size):
-            names |= {name: key for name in listed if (key := _owner_of(name)) is not None and not self._is_in_use(key)}
-        self._set_aside(keys, names)
+        part_size, stray_keys, stray_directories = (
+            self._settings.handled_at_once_max,
+            list[PartitionKey](),
+            dict[str, PartitionKey](),
+        )
+        async for stored in InParts(stored_partitions(self._store), part_size):  # an empty log has no directory
+            stray_keys += (key for key in stored if not self._is_in_use(key))
+        async for listed in InParts(self._disk.list(LOGS_DIRECTORY), part_size):
+            stray_directories |= {
+                name: key for name in listed if (key := _key_of_directory(name)) is not None and not self._is_in_use(key)
+            }
+        self._set_aside(stray_keys, stray_directories)
 
     def _is_in_use(self, key: PartitionKey) -> bool:
         """Return whether the partition is open, waits to be opened, or is being deleted (a flush may still use its files)."""
         return key in self.by_id or key in self._deleting or key in self._openings.waiting
 
-    def _set_aside(self, keys: Iterable[PartitionKey], names: Mapping[str, PartitionKey]) -> None:
+    def _set_aside(self, keys: Iterable[PartitionKey], directories: Mapping[str, PartitionKey]) -> None:
         """Delete the store's entries of stray partitions, and move their directories to `stray/`.
 
         Each is checked again, because partitions come and go during the search. The entries are deleted first: if such a
         partition returns, keys without files would count as damage.
         """
         batch = WriteBatch()
-        for key in dict.fromkeys((*keys, *names.values())):
+        for key in dict.fromkeys((*keys, *directories.values())):
             if not self._is_in_use(key):
                 batch.delete_range(*Keys(*key).everything())
         reasons = {
             name: reason_of(self.image, *key)
-            for name, key in names.items()
+            for name, key in directories.items()
             if not self._is_in_use(key) and self._disk.exists(f"{LOGS_DIRECTORY}/{name}")
         }
         if batch:
@@ -359,13 +377,17 @@ class Replicas:
             if partition.status.is_retired:
                 continue
             partition.roll_if_old(wall_ms)
-            removed = partition.apply_retention(wall_ms)
+            removed_count = partition.apply_retention(wall_ms)
             self._report_forgotten(partition)
             self.effects.perform(partition)
-            if removed:
-                what = "local log" if partition.config.remote_storage_enable else "log"
+            if removed_count:
+                log_name = "local log" if partition.config.remote_storage_enable else "log"
                 logger.info(
-                    "%s: %d segments passed retention, %s starts at %d", partition.tp, removed, what, partition.log.start_offset
+                    "%s: %d segments passed retention, %s starts at %d",
+                    partition.tp,
+                    removed_count,
+                    log_name,
+                    partition.log.start_offset,
                 )
 
     def _report_forgotten(self, partition: Partition) -> None:
@@ -393,7 +415,7 @@ def _state_in(image: Image, key: PartitionKey) -> PartitionState | None:
     return image.partition(name, key[1]) if name is not None else None
 
 
-def _owner_of(directory: str) -> PartitionKey | None:
+def _key_of_directory(directory: str) -> PartitionKey | None:
     """Return the topic id and partition index in the name of a log directory, or None for any other name."""
-    owner = parse_directory_name(directory)
-    return None if owner is None else (owner[1], owner[0].partition)
+    parsed_name = parse_directory_name(directory)
+    return None if parsed_name is None else (parsed_name[1], parsed_name[0].partition)

@@ -26,7 +26,7 @@ class Retention:
         self._apply(self._schedule.due())
 
     def _apply(self, partitions: list[Partition]) -> None:
-        segments_before = {one: list(one.log.segments) for one in partitions if not one.status.is_retired}
+        segments_before = {partition: list(partition.log.segments) for partition in partitions if not partition.status.is_retired}
         self._replicas.apply_retention(segments_before)
         for partition, segments in segments_before.items():
             self._schedule.postpone(partition, next_expiry_ms(partition))

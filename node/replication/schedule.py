@@ -26,7 +26,8 @@ class Changes(Listener):
     """
 
     def __init__(self, replicas: Replicas, clock: Clock, *, part_size: int) -> None:
-        self.clock, self.part_size = clock, part_size
+        self.clock = clock
+        self.part_size = part_size
         self.noted = asyncio.Event()
         self.schedules: list[PartitionSchedule] = []
         self._replicas = replicas
@@ -48,7 +49,8 @@ class Changes(Listener):
     def distribute(self) -> None:
         """Make the partitions that were noted since the last call due in all schedules."""
         if self._new:
-            changed, self._new = self._new, {}
+            changed = self._new
+            self._new = {}
             retired = [partition for partition in changed if partition.status.is_retired]
             for schedule in self.schedules:
                 schedule.update(changed, retired)
@@ -76,7 +78,7 @@ class PartitionSchedule:
         if abs(wall_ms - self._reviewed_ms) >= REVIEW_MS:
             self.review_all()
         elif wall_ms >= self._next_ms:
-            self._due |= {one: None for one, until_ms in self._until_ms.items() if until_ms <= wall_ms}
+            self._due |= {partition: None for partition, until_ms in self._until_ms.items() if until_ms <= wall_ms}
             self._next_ms = min([until_ms for until_ms in self._until_ms.values() if until_ms > wall_ms], default=NEVER)
         return list(self._due)
 

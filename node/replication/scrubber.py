@@ -48,7 +48,7 @@ class Scrubber(Listener):
         self._check_s = min(CHECK_S, interval_s / 4) if interval_s else CHECK_S
         self._rest_s = max(self._check_s, interval_s / SEARCHES_PER_INTERVAL)
         self._bytes_per_s = bytes_per_s
-        self._over = asyncio.Event()
+        self._closing = asyncio.Event()
         self._wake = asyncio.Event()
         self._task: asyncio.Task[None] | None = None
         self._irreplaceable: set[Partition] = set()  # damaged, and no other replica is complete
@@ -67,7 +67,7 @@ class Scrubber(Listener):
             self._begin()
 
     async def close(self) -> None:
-        self._over.set()
+        self._closing.set()
         self._wake.set()
         if self._task is not None:
             await asyncio.wait({self._task})  # a step that was begun ends before its file is closed
@@ -87,7 +87,7 @@ class Scrubber(Listener):
     # --- inside
 
     def _begin(self) -> None:
-        if self._task is None and not self._over.is_set():
+        if self._task is None and not self._closing.is_set():
             self._task = self._tasks.spawn(self._run(), "scrubber")
 
     async def _run(self) -> None:
@@ -95,9 +95,10 @@ class Scrubber(Listener):
         while True:
             await wait_at_most(self._wake, self._pause_s(self._rest_s if is_complete else self._check_s))
             self._wake.clear()
-            if self._over.is_set():
+            if self._closing.is_set():
                 return
-            bytes_before, damaged_before = self.bytes_read, self.damaged
+            bytes_before = self.bytes_read
+            damaged_before = self.damaged
             self._irreplaceable &= set(self._replicas.by_id.values())
             for number, partition in enumerate(list(self._replicas.by_id.values()), 1):
                 await self._check(partition)
@@ -106,16 +107,20 @@ class Scrubber(Listener):
             is_open = bool(self._replicas.by_id) and not self._replicas.is_opening
             is_complete = is_open and not self._irreplaceable and not self.left_bytes()
             if self.bytes_read > bytes_before:
-                read, damaged = self.bytes_read - bytes_before, self.damaged - damaged_before
-                logger.info("read %d MiB of segments; damaged segments: %d", read // MIB, damaged)
+                read_bytes = self.bytes_read - bytes_before
+                damaged = self.damaged - damaged_before
+                logger.info("read %d MiB of segments; damaged segments: %d", read_bytes // MIB, damaged)
 
     def _pause_s(self, usual_s: float) -> float:
-        is_awaited = any(one.scrubbing.is_requested and one not in self._irreplaceable for one in self._replicas.by_id.values())
+        is_awaited = any(
+            partition.scrubbing.is_requested and partition not in self._irreplaceable
+            for partition in self._replicas.by_id.values()
+        )
         return min(self._check_s, REQUESTED_CHECK_S) if is_awaited else usual_s
 
     async def _check(self, partition: Partition) -> None:
         """Check all segments of the partition that are due."""
-        while not self._over.is_set() and self._may_check(partition):
+        while not self._closing.is_set() and self._may_check(partition):
             try:
                 check = partition.scrubbing.begin(self._clock.wall_ms(), interval_ms=self._interval_ms)
             except StorageError as error:
@@ -125,12 +130,12 @@ class Scrubber(Listener):
                 return
             try:
                 await self._read(check)
-            except DamagedBatch as bad:
-                self._on_damaged(partition, check, bad)
+            except DamagedBatch as damage:
+                self._on_damaged(partition, check, damage)
                 return
             finally:
                 check.close()
-            if not self._over.is_set():
+            if not self._closing.is_set():
                 partition.scrubbing.end(check)
 
     def _may_check(self, partition: Partition) -> bool:
@@ -140,7 +145,7 @@ class Scrubber(Listener):
         return partition not in self._irreplaceable
 
     async def _read(self, check: SegmentCheck) -> None:
-        while not self._over.is_set() and (read := await self._worker.run(check.step)) is not None:
+        while not self._closing.is_set() and (read := await self._worker.run(check.step)) is not None:
             self.bytes_read += read.bytes
             await self._rest(read)
 
@@ -148,12 +153,12 @@ class Scrubber(Listener):
         """Sleep after a read to keep the rate limit, and longer if the event loop is busy."""
         pause_s = (read.bytes + BATCH_COST_BYTES * read.batches) / self._bytes_per_s
         began = self._clock.now()
-        await wait_at_most(self._over, pause_s)
+        await wait_at_most(self._closing, pause_s)
         late_s = self._clock.now() - began - pause_s
         if late_s > LATE_S:
-            await wait_at_most(self._over, min(late_s * LATE_FACTOR, YIELD_S_MAX))
+            await wait_at_most(self._closing, min(late_s * LATE_FACTOR, YIELD_S_MAX))
 
-    def _on_damaged(self, partition: Partition, check: SegmentCheck, bad: DamagedBatch) -> None:
+    def _on_damaged(self, partition: Partition, check: SegmentCheck, damage: DamagedBatch) -> None:
         """Count a damaged batch, and start the replica's repair if another replica is complete.
 
         Otherwise the replica is not marked as damaged, and continues to serve its valid records.
@@ -163,8 +168,10 @@ class Scrubber(Listener):
         self.damaged += 1
         partition.scrubbing.damaged += 1
         if self._replicas.repairs.is_replaceable(partition):
-            partition.status.note_damage(bad)
+            partition.status.note_damage(damage)
             self._replicas.effects.perform(partition)
         else:
             self._irreplaceable.add(partition)
-            logger.error("%s: damaged at offset %s, and no other replica is complete: %s", partition.tp, bad.offset, bad.reason)
+            logger.error(
+                "%s: damaged at offset %s, and no other replica is complete: %s", partition.tp, damage.offset, damage.reason
+            )

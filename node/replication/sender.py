@@ -82,24 +82,24 @@ class Senders:
     """
 
     def __init__(self) -> None:
-        self._of: dict[Partition, dict[ReplicaSender, None]] = {}
+        self._senders_by_partition: dict[Partition, dict[ReplicaSender, None]] = {}
         self.sent_bytes: defaultdict[NodeId, int] = defaultdict(int)  # of records, since they were last taken
 
     def __len__(self) -> int:
-        return len(self._of)
+        return len(self._senders_by_partition)
 
     def of(self, partition: Partition) -> "Collection[ReplicaSender]":
-        return self._of.get(partition, ())
+        return self._senders_by_partition.get(partition, ())
 
     def add(self, partition: Partition, sender: "ReplicaSender") -> None:
-        self._of.setdefault(partition, {})[sender] = None
+        self._senders_by_partition.setdefault(partition, {})[sender] = None
 
     def remove(self, partition: Partition, sender: "ReplicaSender") -> None:
-        senders = self._of.get(partition)
+        senders = self._senders_by_partition.get(partition)
         if senders is not None:
             senders.pop(sender, None)
             if not senders:
-                del self._of[partition]
+                del self._senders_by_partition[partition]
 
     def has_follower(self, partition: Partition, node_id: NodeId) -> bool:
         return any(sender.follower == node_id for sender in self.of(partition))
@@ -188,17 +188,18 @@ class ReplicaSender:
             self._wakeup.set()
 
     def _on_acknowledgment(self, following: Following, acknowledgment: Acknowledgment, now: float) -> None:
-        partition, flushed = following.partition, acknowledgment.flushed_offset
-        if flushed >= following.next_offset:
+        partition = following.partition
+        flushed_offset = acknowledgment.flushed_offset
+        if flushed_offset >= following.next_offset:
             self._unacknowledged.pop(following, None)
-        committed = partition.replica.high_watermark
-        partition.leader.on_acknowledged(self.follower, acknowledgment.leader_epoch, flushed, now)
+        old_high_watermark = partition.replica.high_watermark
+        partition.leader.on_acknowledged(self.follower, acknowledgment.leader_epoch, flushed_offset, now)
         for listener in self._replicas.effects.of_acknowledgments:  # usually none
-            listener.on_acknowledged(partition, self.follower, flushed)
+            listener.on_acknowledged(partition, self.follower, flushed_offset)
         if acknowledgment.log_start_offset != following.log_start_offset:
             following.log_start_offset = acknowledgment.log_start_offset
             partition.replica.on_log_start(self.follower, acknowledgment.leader_epoch, acknowledgment.log_start_offset)
-        elif partition.replica.high_watermark == committed:
+        elif partition.replica.high_watermark == old_high_watermark:
             return
         self._replicas.effects.perform(partition)
 
@@ -318,9 +319,11 @@ class ReplicaSender:
         so small that a successor of this leader could not raise the high watermark by itself.
         """
         following = self._by_partition[partition]
-        sent, present = following.watermarks_sent, (partition.replica.high_watermark, partition.log.start_offset)
+        sent = following.watermarks_sent
+        present = (partition.replica.high_watermark, partition.log.start_offset)
         if sent != present:
-            has_new_start, replica = sent[1] != present[1], partition.replica
+            has_new_start = sent[1] != present[1]
+            replica = partition.replica
             is_awaited = self._has_readers or has_new_start or len(replica.isr) <= replica.min_insync_replicas
             if is_awaited or not self._due_watermarks:
                 self._wakeup.set_within(AWAITED_WATERMARKS_S if is_awaited else QUIET_WATERMARKS_S)
@@ -334,7 +337,8 @@ class ReplicaSender:
                 await self._wakeup.wait()
                 self._is_collecting = False
                 while self._has_something_to_send():
-                    if (wait_s := self._collecting_s()) > 0:
+                    wait_s = self._batching_wait_s()
+                    if wait_s > 0:
                         self._is_collecting = True
                         self._wakeup.set_within(wait_s)
                         break
@@ -352,7 +356,7 @@ class ReplicaSender:
                 self._hold(following, bucket)
         return bool(self._refusals or self._due_records or self._due_watermarks)
 
-    def _collecting_s(self) -> float:
+    def _batching_wait_s(self) -> float:
         """Return how many seconds the due records should wait for more, unless an acknowledgment arrives first."""
         if not self._unacknowledged or not self._due_records or self._refusals or not self._is_little_due():
             return 0.0
@@ -378,7 +382,8 @@ class ReplicaSender:
 
     def _release(self) -> None:
         self._release_timer = None
-        held, self._held = self._held, {}
+        held = self._held
+        self._held = {}
         for following in held:
             self._resume(following)
 

@@ -86,7 +86,8 @@ class Delays:
         self._rates: deque[dict[NodeId, float]] = deque(maxlen=BUSY_ROUNDS)  # bytes per second in the last rounds
         self._waits: deque[tuple[float, float]] = deque(maxlen=OVERLOAD_ROUNDS)  # of the last rounds: `took_s`, `waited_s`
         self._late_rounds: dict[NodeId, int] = {}  # +1 for a late round, -1 for a round in time; from 0 to the patience
-        self._pauses, self._pauses_with_cpu = _Pauses(), _Pauses()
+        self._pauses = _Pauses()
+        self._pauses_with_cpu = _Pauses()
 
     @property
     def is_at_rest(self) -> bool:
@@ -137,8 +138,8 @@ class Delays:
         This node is busy if a follower is, because it writes at least as much.
         """
         followers = {node_id for rates in self._rates for node_id in rates}
-        least = BUSY_ROUNDS * BUSY_BYTES_PER_S
-        busy = {node_id for node_id in followers if sum(rates.get(node_id, 0) for rates in self._rates) >= least}
+        busy_sum_min = BUSY_ROUNDS * BUSY_BYTES_PER_S
+        busy = {node_id for node_id in followers if sum(rates.get(node_id, 0) for rates in self._rates) >= busy_sum_min}
         return busy | {self._node_id} if busy else busy
 
     def _examine(self, busy: set[NodeId], *, late_rounds: int) -> tuple[dict[NodeId, Evidence], set[NodeId]]:

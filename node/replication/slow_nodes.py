@@ -87,7 +87,8 @@ class SlowNodes(Listener):
     def _end_round(self, now: float, *, took_s: float, waited_s: float) -> None:
         written = list(islice(self._written.values(), SAMPLES_PER_ROUND_MAX))
         self._written.clear()
-        sent_bytes, led_count = self._leader_side.take_sent_bytes(), self._leader_side.led_count
+        sent_bytes = self._leader_side.take_sent_bytes()
+        led_count = self._leader_side.led_count
         slow = self._delays.on_round(written, sent_bytes, took_s=took_s, waited_s=waited_s, led_count=led_count)
         for node_id, evidence in slow.items():
             if now >= self._next_report_at.get(node_id, now) and self._cluster.image.level >= PROBATIONS:
@@ -103,12 +104,12 @@ class SlowNodes(Listener):
         return self._cluster.image.is_on_probation(node_id) and self._leader_side.is_current(partition, node_id)
 
     async def _report(self, node_id: NodeId, evidence: Evidence, *, lacks_cpu: bool) -> None:
-        was_known = self._cluster.image.is_on_probation(node_id)
+        was_on_probation = self._cluster.image.is_on_probation(node_id)
         await self._avoid(node_id)
         try:
             request = ReportSlowNode(node_id, self._session.broker_epoch, evidence, lacks_cpu)
             await self._controller.request(request, timeout_s=REPORT_TIMEOUT_S)
         except ClusterError as error:
             logger.debug("node %d was not reported as slow: %s", node_id, error)
-        if not was_known and self._cluster.image.is_on_probation(node_id):
+        if not was_on_probation and self._cluster.image.is_on_probation(node_id):
             logger.warning("node %d is slow, and on probation: %s", node_id, evidence)

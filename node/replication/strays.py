@@ -28,19 +28,20 @@ def reason_of(image: Image | None, topic_id: UUID, partition: int) -> str:
 
 def note_reasons(disk: Disk, reasons: Mapping[str, str], wall_ms: int) -> None:
     """Record in `stray/reasons.json` why these directories are set aside, and drop the entries of deleted directories."""
-    path, present = f"{STRAYS_DIRECTORY}/{REASONS}", disk.list(STRAYS_DIRECTORY)
-    known = parse_reasons(disk.read_file(path)) if REASONS in present else {}
-    kept = {name: entry for name, entry in known.items() if name in present}
-    new = {name: {"reason": reason, "at_ms": wall_ms} for name, reason in reasons.items()}
-    disk.write_atomic(path, json.dumps(kept | new).encode())
+    path = f"{STRAYS_DIRECTORY}/{REASONS}"
+    present = disk.list(STRAYS_DIRECTORY)
+    old_entries = parse_reasons(disk.read_file(path)) if REASONS in present else {}
+    kept_entries = {name: entry for name, entry in old_entries.items() if name in present}
+    new_entries = {name: {"reason": reason, "at_ms": wall_ms} for name, reason in reasons.items()}
+    disk.write_atomic(path, json.dumps(kept_entries | new_entries).encode())
 
 
 def parse_reasons(content: bytes) -> dict[str, dict[str, Any]]:
     """Parse `reasons.json` into an entry for each directory. A damaged file gives no entries, because the logs do not need it."""
     with suppress(ValueError):
-        found = json.loads(content)
-        if isinstance(found, dict):
-            return {name: entry for name, entry in found.items() if isinstance(entry, dict)}
+        entries = json.loads(content)
+        if isinstance(entries, dict):
+            return {name: entry for name, entry in entries.items() if isinstance(entry, dict)}
     return {}
 
 

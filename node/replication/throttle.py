@@ -58,7 +58,7 @@ class Throttle:
         self._rate_name = f"{side}.replication.throttled.rate"
         self._list_name = f"{side}.replication.throttled.replicas"
         self._replicas = replicas
-        self._seen: object = None
+        self._seen_configs: object = None
         self._bucket: TokenBucket | None = None  # None while there is no limit
 
     def bucket_for(self, partition: Partition, follower: NodeId, now: float) -> TokenBucket | None:
@@ -66,16 +66,16 @@ class Throttle:
         image = self._replicas.image
         if image is None or follower in partition.replica.isr:
             return None
-        self._learn(image, now)
+        self._update_rate(image, now)
         if self._bucket is None or not self._is_listed(image, partition):
             return None
         return self._bucket
 
-    def _learn(self, image: Image, now: float) -> None:
+    def _update_rate(self, image: Image, now: float) -> None:
         """Read the throttled rate from the broker's settings if they have changed, and replace the bucket if necessary."""
-        if image.broker_configs is self._seen:
+        if image.broker_configs is self._seen_configs:
             return
-        self._seen = image.broker_configs
+        self._seen_configs = image.broker_configs
         rate = int(broker_value(image, self._rate_name, self._replicas.broker_defaults, self._replicas.node_id))
         if rate == LONG_MAX:
             self._bucket = None
@@ -85,10 +85,10 @@ class Throttle:
     def _is_listed(self, image: Image, partition: Partition) -> bool:
         tp = partition.tp
         configs: Mapping[str, str] = image.topic_configs.get(tp.topic, {})
-        listed = _pairs(configs.get(self._list_name, ""))
+        listed = _listed_replicas(configs.get(self._list_name, ""))
         return "*" in listed or f"{tp.partition}:{self._replicas.node_id}" in listed
 
 
 @lru_cache(maxsize=64)
-def _pairs(text: str) -> frozenset[str]:
+def _listed_replicas(text: str) -> frozenset[str]:
     return frozenset(split_list(text))

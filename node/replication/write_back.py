@@ -46,7 +46,11 @@ class WriteBack:
         journal_bytes: int,
         round_over: Callable[[], Awaitable[None]],
     ) -> None:
-        self._journal, self._disk, self._store, self._space, self._worker = journal, disk, store, space, worker
+        self._journal = journal
+        self._disk = disk
+        self._store = store
+        self._space = space
+        self._worker = worker
         self._tasks = tasks
         self._ring_size = max(RING_SIZE_MIN, journal_bytes // BLOCK_BYTES) if journal_bytes else 0
         self._round_over = round_over
@@ -57,18 +61,18 @@ class WriteBack:
         journal.on_due = self._on_due
 
     def on_image(self, _old: Image, image: Image, _records: object) -> None:
-        self._want(is_wanted=self._ring_size > 0 and image.level >= JOURNAL and not self._is_closing)
+        self._set_wanted(is_wanted=self._ring_size > 0 and image.level >= JOURNAL and not self._is_closing)
 
     async def close(self) -> None:
         """Sync the journaled segments and remove the journal. Later flush rounds sync the segments themselves."""
         self._is_closing = True
-        self._want(is_wanted=False)
+        self._set_wanted(is_wanted=False)
         if self._task is not None:
             await asyncio.wait({self._task})
         self._wakeup.close()
         self._worker.close()
 
-    def _want(self, *, is_wanted: bool) -> None:
+    def _set_wanted(self, *, is_wanted: bool) -> None:
         self._journal.is_wanted = is_wanted
         if not is_wanted and self._task is not None:
             self._wakeup.set()
@@ -99,7 +103,8 @@ class WriteBack:
 
     async def _keep_room(self) -> None:
         """Free the journal's blocks by write-backs as long as the journal is wanted, and then empty it."""
-        journal, now = self._journal, asyncio.get_running_loop().time
+        journal = self._journal
+        now = asyncio.get_running_loop().time
         journal.open()
         while journal.is_wanted:
             began = now()
