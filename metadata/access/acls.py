@@ -41,8 +41,8 @@ def delete_acls(draft: Draft, request: DeleteAcls) -> DeleteAclsReply:
     Each ACL is listed under the first filter that matches it. Raises POLICY_VIOLATION if too many match.
     """
     deleted = []
-    for one in request.filters:
-        acls = tuple(selected(draft.image.access.acls, one))
+    for acl_filter in request.filters:
+        acls = tuple(selected(draft.image.access.acls, acl_filter))
         if len(draft.records) + len(acls) > DELETED_AT_ONCE_MAX:
             message = f"more than {DELETED_AT_ONCE_MAX} ACLs match; a request deletes at most so many"
             raise ClusterError(ErrorCode.policy_violation, message)
@@ -95,14 +95,14 @@ def is_selected(acl: Acl, wanted: AclFilter) -> bool:
     )
 
 
-def _is_pattern_selected(acl: Acl, wanted: AclFilter) -> bool:
-    if wanted.pattern_type not in (PatternType.ANY, PatternType.MATCH, acl.pattern_type):
+def _is_pattern_selected(acl: Acl, acl_filter: AclFilter) -> bool:
+    if acl_filter.pattern_type not in (PatternType.ANY, PatternType.MATCH, acl.pattern_type):
         return False
-    if wanted.resource_name is None:
+    if acl_filter.resource_name is None:
         return True
-    if wanted.pattern_type is PatternType.MATCH:
-        return applies_to(acl, wanted.resource_name)
-    return acl.resource_name == wanted.resource_name
+    if acl_filter.pattern_type is PatternType.MATCH:
+        return applies_to(acl, acl_filter.resource_name)
+    return acl.resource_name == acl_filter.resource_name
 
 
 def applies_to(acl: Acl, name: str) -> bool:

@@ -17,11 +17,11 @@ def alter_credentials(draft: Draft, request: AlterCredentials) -> ItemResults:
 
     If one change of a user is refused, none of that user's changes is made.
     """
-    named = Counter((change.user, change.mechanism) for change in request.changes)
+    change_counts = Counter((change.user, change.mechanism) for change in request.changes)
     refusals: dict[str, ItemResult] = {}
     for change in request.changes:
         try:
-            _check(draft, change, times_named=named[change.user, change.mechanism])
+            _check(draft, change, times_named=change_counts[change.user, change.mechanism])
         except ClusterError as error:
             refusals.setdefault(change.user, ItemResult(error.code, error.message))
     for change in request.changes:
@@ -39,15 +39,19 @@ def _delete_tokens(draft: Draft, users: set[str]) -> None:
     A user that can no longer log in must not keep access through a token.
     """
     access = draft.image.access
-    gone = {f"User:{user}" for user in users if not any((user, mechanism) in access.credentials for mechanism in ScramMechanism)}
-    if gone:
-        for token_id in sorted(token_id for token_id, token in access.tokens.items() if token.owner in gone):
+    deleted_principals = {
+        f"User:{user}" for user in users if not any((user, mechanism) in access.credentials for mechanism in ScramMechanism)
+    }
+    if deleted_principals:
+        for token_id in sorted(token_id for token_id, token in access.tokens.items() if token.owner in deleted_principals):
             draft.add(TokenRecord(token_id, None))
 
 
 def _check(draft: Draft, change: CredentialChange, *, times_named: int) -> None:
     """Validate one change of a credential. `times_named` is how often the request changes this user and mechanism."""
-    user, name, credential = change.user, change.mechanism.sasl_name, change.credential
+    user = change.user
+    name = change.mechanism.sasl_name
+    credential = change.credential
     if not user:
         raise ClusterError(ErrorCode.unacceptable_credential, "the name of the user is empty")
     if times_named > 1:

@@ -23,20 +23,23 @@ WHOLE = (PRODUCER_BYTE_RATE, CONSUMER_BYTE_RATE, CONNECTION_CREATION_RATE)  # th
 
 def alter_quotas(draft: Draft, request: AlterQuotas) -> ItemResults:
     """Set or delete quotas, and return a result for each entity. The changes of one entity are made together or not at all."""
-    results = [draft.attempt(partial(_alter, draft, one), keep=not request.validate_only) for one in request.entities]
+    results = [
+        draft.attempt(partial(_alter, draft, entity_changes), keep=not request.validate_only)
+        for entity_changes in request.entities
+    ]
     return ItemResults(
         tuple(ItemResult(result.code, result.message) if isinstance(result, ClusterError) else result for result in results)
     )
 
 
-def _alter(draft: Draft, wanted: QuotaChanges) -> ItemResult:
+def _alter(draft: Draft, entity_changes: QuotaChanges) -> ItemResult:
     """Validate the quota changes of one entity, and add a record for each value that differs from the current one."""
-    check_entity(wanted.entity)
-    for change in wanted.changes:
-        _check_change(wanted.entity, change)
-        held = draft.image.access.quotas.get(wanted.entity)
-        if (held.get(change.key) if held is not None else None) != change.value:
-            draft.add(QuotaRecord(wanted.entity, change.key, change.value))
+    check_entity(entity_changes.entity)
+    for change in entity_changes.changes:
+        _check_change(entity_changes.entity, change)
+        current_quotas = draft.image.access.quotas.get(entity_changes.entity)
+        if (current_quotas.get(change.key) if current_quotas is not None else None) != change.value:
+            draft.add(QuotaRecord(entity_changes.entity, change.key, change.value))
     return ItemResult()
 
 

@@ -65,12 +65,12 @@ def records_that_make_access(access: Access) -> Iterator[AccessRecord]:
         yield AclRecord(acl, is_in_force=True)
     for (user, mechanism), credential in sorted(access.credentials.items(), key=lambda item: item[0]):
         yield CredentialRecord(user, mechanism, credential)
-    for entity in sorted(access.quotas, key=_order):
+    for entity in sorted(access.quotas, key=_entity_sort_key):
         yield from (QuotaRecord(entity, key, value) for key, value in sorted(access.quotas[entity].items()))
     for token_id, token in sorted(access.tokens.items(), key=lambda item: item[0]):
         yield TokenRecord(token_id, token)
 
 
-def _order(entity: QuotaEntity) -> tuple[tuple[bool, str], ...]:
+def _entity_sort_key(entity: QuotaEntity) -> tuple[tuple[bool, str], ...]:
     """Return a sort key for a quota entity, in which None precedes every name."""
     return tuple((part is not None, part or "") for part in (entity.user, entity.client_id, entity.ip))

@@ -45,11 +45,11 @@ def alter_configs(draft: Draft, request: AlterConfigs) -> AlterConfigsReply:
 
     The changes of one resource are made together or not at all.
     """
-    named = Counter((resource.kind, resource.name) for resource in request.resources)
+    resource_counts = Counter((resource.kind, resource.name) for resource in request.resources)
     results = []
     for resource in request.resources:
-        times = named[resource.kind, resource.name]
-        outcome = draft.attempt(partial(_alter, draft, resource, times), keep=not request.validate_only)
+        times_named = resource_counts[resource.kind, resource.name]
+        outcome = draft.attempt(partial(_alter, draft, resource, times_named), keep=not request.validate_only)
         code, message = (ErrorCode.none, None) if outcome is None else (outcome.code, outcome.message)
         results.append(ResourceResult(resource.kind, resource.name, code, message))
     return AlterConfigsReply(tuple(results))
@@ -73,27 +73,27 @@ def _alter(draft: Draft, resource: ResourceChanges, times_named: int) -> None:
     """
     if times_named > 1:
         raise ClusterError(ErrorCode.invalid_request, f"{resource.kind} {resource.name!r} is named {times_named} times")
-    table, held = _table_and_values(draft.image, resource)
-    changes = (*resource.changes, *_taken_back(resource, held)) if resource.replaces else resource.changes
+    table, current_values = _table_and_values(draft.image, resource)
+    changes = (*resource.changes, *_implied_deletions(resource, current_values)) if resource.replaces else resource.changes
     keys = [change.key for change in changes]
     if len(set(keys)) < len(keys):
         raise ClusterError(ErrorCode.invalid_request, f"{resource.kind} {resource.name!r}: a setting is named twice")
     before = draft.image
     for change in changes:
-        if change.operation is ConfigOperation.DELETE and change.key not in held:
+        if change.operation is ConfigOperation.DELETE and change.key not in current_values:
             continue  # as Kafka does, whatever the name
         if change.value is None and change.operation is not ConfigOperation.DELETE:
             raise ClusterError(
                 ErrorCode.invalid_request,
                 f"{change.operation.name} of {change.key[:100]!r} without a value; to take it back, delete it",
             )
-        with _refusals_of(resource.kind):
-            setting = _alterable(table, held, resource, change)
+        with _with_broker_error_code(resource.kind):
+            setting = _alterable_setting(table, current_values, resource, change)
         _check_operation(setting, change)
-        with _refusals_of(resource.kind):
+        with _with_broker_error_code(resource.kind):
             value = _value_after(draft, resource, setting, change)
         _check_cluster_only(setting, resource, change)
-        if value != held.get(change.key):
+        if value != current_values.get(change.key):
             draft.add(ConfigRecord(resource.kind, resource.name, change.key, value))
     if resource.kind is ResourceKind.TOPIC:
         settle_topic(draft, before, resource.name)
@@ -103,14 +103,14 @@ def _alter(draft: Draft, resource: ResourceChanges, times_named: int) -> None:
     _follow_up(draft, before, set(keys), resource.name if resource.kind is ResourceKind.TOPIC else None)
 
 
-def _taken_back(resource: ResourceChanges, held: Mapping[str, str]) -> Iterator[ConfigChange]:
+def _implied_deletions(resource: ResourceChanges, current_values: Mapping[str, str]) -> Iterator[ConfigChange]:
     """Yield a deletion for each current setting that a replacing request does not name.
 
     Three settings stay: the brokers' min.insync.replicas, which cannot be removed, and a topic's GROWTH and CANCEL_BY_KEY.
     """
-    named = {change.key for change in resource.changes} | {GROWTH, CANCEL_BY_KEY}
-    for key in sorted(held):
-        if key not in named and not (resource.kind is ResourceKind.BROKER and key == MIN_INSYNC_REPLICAS):
+    kept_keys = {change.key for change in resource.changes} | {GROWTH, CANCEL_BY_KEY}
+    for key in sorted(current_values):
+        if key not in kept_keys and not (resource.kind is ResourceKind.BROKER and key == MIN_INSYNC_REPLICAS):
             yield ConfigChange(key, ConfigOperation.DELETE, None)
 
 
@@ -128,7 +128,7 @@ def _topics_concerned(image: Image, resource: ResourceChanges, keys: Iterable[st
 
 def _on_changed(draft: Draft, before: Image, resource: ResourceChanges) -> None:
     """Check the settings of one resource together, and add the records that follow from them. Raises ClusterError."""
-    given = [change.key for change in resource.changes if change.operation is not ConfigOperation.DELETE]
+    set_keys = [change.key for change in resource.changes if change.operation is not ConfigOperation.DELETE]
     match resource.kind:
         case ResourceKind.GROUP:
             check_dead_letter_owner(draft.image, resource.name)
@@ -144,16 +144,18 @@ def _on_changed(draft: Draft, before: Image, resource: ResourceChanges) -> None:
         case ResourceKind.CLIENT_METRICS:
             check_client_metrics(draft.image.client_metrics_configs.get(resource.name, {}))
         case ResourceKind.MIRROR:
-            check_mirror_config(before, draft.image, resource.name, given)
-            if EXISTING in given:
+            check_mirror_config(before, draft.image, resource.name, set_keys)
+            if EXISTING in set_keys:
                 _check_takeover(draft, resource.name)
             _clear_stops(draft, before, resource.name)
             if (
                 resource.name not in draft.image.mirror_configs
             ):  # the mirror is deleted: what it created belongs to this cluster now
-                draft.add_all([CopiedRecord(key, None) for key, one in sorted(before.copied.items()) if one == resource.name])
+                draft.add_all(
+                    [CopiedRecord(key, None) for key, mirror in sorted(before.copied.items()) if mirror == resource.name]
+                )
         case ResourceKind.SUBSCRIPTION:
-            check_subscription_config(before, draft.image, resource.name, given)
+            check_subscription_config(before, draft.image, resource.name, set_keys)
         case ResourceKind.TENANT:
             on_tenant_settings(draft, before, resource.name)
         case _:
@@ -165,7 +167,8 @@ def _check_takeover(draft: Draft, mirror: str) -> None:
 
     The mirror would get the same refusal later, but then no operator is waiting for the result.
     """
-    image, mirrored = draft.image, draft.image.mirrored
+    image = draft.image
+    mirrored = draft.image.mirrored
     topics = split_list(image.mirror_configs[mirror][EXISTING])
     for topic in topics:
         mirrored = mirrored.set(topic, Mirrored(mirror, NO_TOPIC_ID))
@@ -182,7 +185,8 @@ def _clear_stops(draft: Draft, before: Image, mirror: str) -> None:
 
 def _check_share_groups(draft: Draft, before: Image, resource: ResourceChanges) -> None:
     """Check that the cluster's level allows the share group settings, and that dead-letter topics stay usable."""
-    image, is_group = draft.image, resource.kind is ResourceKind.GROUP
+    image = draft.image
+    is_group = resource.kind is ResourceKind.GROUP
     for settings, feature in ((QUEUE_SETTINGS, JOB_QUEUES), (SHARE_GROUP_SETTINGS, SHARE_GROUPS)):
         if is_group and not settings.keys().isdisjoint(image.group_configs.get(resource.name, ())):
             feature.check_level(image)
@@ -220,14 +224,14 @@ def _table_and_values(image: Image, resource: ResourceChanges) -> tuple[Mapping[
         case ResourceKind.SUBSCRIPTION:
             return SUBSCRIPTION_SETTINGS, image.subscription_configs.get(name, {})
         case ResourceKind.TENANT:
-            held: Mapping[str, str] = image.access.tenants.get(name, {})
-            return tenant_settings([*held, *(change.key for change in resource.changes)]), held
+            current_values: Mapping[str, str] = image.access.tenants.get(name, {})
+            return tenant_settings([*current_values, *(change.key for change in resource.changes)]), current_values
         case _:
             assert_never(resource.kind)
 
 
 @contextmanager
-def _refusals_of(kind: ResourceKind) -> Iterator[None]:
+def _with_broker_error_code(kind: ResourceKind) -> Iterator[None]:
     """Convert INVALID_CONFIG to INVALID_REQUEST inside the block if the resource is a broker.
 
     In Kafka each broker validates changes of its own settings, and responds with that code (KAFKA-13609).
@@ -240,13 +244,15 @@ def _refusals_of(kind: ResourceKind) -> Iterator[None]:
         raise
 
 
-def _alterable(table: Mapping[str, Setting], held: Mapping[str, str], resource: ResourceChanges, change: ConfigChange) -> Setting:
+def _alterable_setting(
+    table: Mapping[str, Setting], current_values: Mapping[str, str], resource: ResourceChanges, change: ConfigChange
+) -> Setting:
     """Return the definition of the setting that the change names, if it can be altered.
 
     Raises INVALID_CONFIG for a read-only or unknown setting. Brokers accept most unknown names (`unknown.py`).
     """
     if resource.kind is ResourceKind.BROKER and change.key not in table:
-        return unknown_setting(change.key, held, table)
+        return unknown_setting(change.key, current_values, table)
     setting = setting_named(table, change.key, kind=resource.kind)
     if setting.read_only:
         raise ClusterError(
@@ -293,12 +299,13 @@ def _list_after(draft: Draft, resource: ResourceChanges, setting: Setting, chang
     """Return the value of a list setting after an APPEND or SUBTRACT, which starts from the effective value."""
     topic = resource.name if resource.kind is ResourceKind.TOPIC else None
     node_id = int(resource.name) if resource.kind is ResourceKind.BROKER and resource.name else None
-    first = next(layers(setting, draft.image, draft.config.broker_defaults, topic=topic, node_id=node_id))
-    own = _table_and_values(draft.image, resource)[1]  # the layers are only those of topics and brokers
-    held, named = split_list(own.get(setting.name, first.value)), split_list(change.value or "")
+    effective = next(layers(setting, draft.image, draft.config.broker_defaults, topic=topic, node_id=node_id))
+    own_values = _table_and_values(draft.image, resource)[1]  # the layers are only those of topics and brokers
+    current_items = split_list(own_values.get(setting.name, effective.value))
+    changed_items = split_list(change.value or "")
     if change.operation is ConfigOperation.APPEND:
-        return checked(setting, ",".join((*held, *named)))
-    return checked(setting, ",".join(part for part in held if part not in named))
+        return checked(setting, ",".join((*current_items, *changed_items)))
+    return checked(setting, ",".join(part for part in current_items if part not in changed_items))
 
 
 def _follow_up(draft: Draft, before: Image, keys: set[str], topic: str | None) -> None:

@@ -114,6 +114,8 @@ def balance_config(image: Image, broker_defaults: Mapping[str, str]) -> BalanceC
 
 def progress_records(image: Image, *, is_running: bool, moving: Iterable[str]) -> list[ConfigRecord]:
     """Return the records that store the balancer's progress for the next controller; none if it has not changed."""
-    held: Mapping[str, str] = image.broker_configs.get(CLUSTER_DEFAULT, {})
+    stored: Mapping[str, str] = image.broker_configs.get(CLUSTER_DEFAULT, {})
     values = {RUN: "true" if is_running else None, MOVING: ",".join(moving) or None}
-    return [ConfigRecord(ResourceKind.BROKER, CLUSTER_DEFAULT, *item) for item in values.items() if held.get(item[0]) != item[1]]
+    return [
+        ConfigRecord(ResourceKind.BROKER, CLUSTER_DEFAULT, *item) for item in values.items() if stored.get(item[0]) != item[1]
+    ]

@@ -47,10 +47,10 @@ def _default_of_topics(setting: Setting) -> Setting:
     return replace(setting, name=name, cluster_only=name in CLUSTER_ONLY)
 
 
-def _rate(who: str) -> Setting:
+def _throttle_rate(side: str) -> Setting:
     """Define the replication throttle rate of one side: "leader" or "follower"."""
-    name = f"{who}.replication.throttled.rate"
-    documentation = f"Maximum number of bytes per second for all replicas in {who}.replication.throttled.replicas together."
+    name = f"{side}.replication.throttled.rate"
+    documentation = f"Maximum number of bytes per second for all replicas in {side}.replication.throttled.replicas together."
     return Setting(name, SettingType.LONG, str(LONG_MAX), documentation)
 
 
@@ -68,7 +68,7 @@ def _without_effect(name: str, kind: SettingType, default: str, least: int, why:
     return Setting(name, kind, default, documentation, least=least, most=most, pattern=".*", form="any text")
 
 
-def _fixed(name: str, kind: SettingType, default: str, documentation: str, *, least: int = 0, bare: bool = False) -> Setting:
+def _read_only(name: str, kind: SettingType, default: str, documentation: str, *, least: int = 0, bare: bool = False) -> Setting:
     """Define a read-only broker setting, which cannot be altered while the node runs."""
     most = LONG_MAX if kind is SettingType.LONG else INT_MAX
     return Setting(
@@ -91,38 +91,38 @@ NO_KERBEROS, NO_LOGIN, NO_JAVA = "there is no Kerberos", "nodes do not use SASL 
 # None of them is a secret. Kafka can alter some while a broker runs. Here that is refused: a stored value that has no effect
 # would make a node look safer than it is.
 SECURITY_SETTINGS = (
-    _fixed("connection.failed.authentication.delay.ms", INT, "100", "Delay of the response that an authentication failed."),
-    _fixed("connections.max.reauth.ms", LONG, "0", "Time after which a client must authenticate again. 0: never."),
-    _fixed(
+    _read_only("connection.failed.authentication.delay.ms", INT, "100", "Delay of the response that an authentication failed."),
+    _read_only("connections.max.reauth.ms", LONG, "0", "Time after which a client must authenticate again. 0: never."),
+    _read_only(
         "delegation.token.expiry.time.ms", LONG, "86400000", "Time after which a token expires if it is not renewed.", least=1
     ),
-    _fixed("delegation.token.max.lifetime.ms", LONG, "604800000", "Time after which a token expires in any case.", least=1),
-    _fixed("listener.security.protocol.map", STRING, "", "Protocol of each listener."),
-    _fixed(AUDIT_TOPIC, STRING, "", "Topic that receives the audit log.", bare=True),
-    _fixed("sasl.enabled.mechanisms", LIST, "", "SASL mechanisms that clients can use."),
-    _fixed("sasl.oauthbearer.clock.skew.seconds", INT, "30", "Tolerated difference to the clock of the identity provider."),
-    _fixed("sasl.oauthbearer.expected.audience", LIST, "", "Audience that a token must have.", bare=True),
-    _fixed("sasl.oauthbearer.expected.issuer", STRING, "", "Issuer that a token must have.", bare=True),
-    _fixed(
+    _read_only("delegation.token.max.lifetime.ms", LONG, "604800000", "Time after which a token expires in any case.", least=1),
+    _read_only("listener.security.protocol.map", STRING, "", "Protocol of each listener."),
+    _read_only(AUDIT_TOPIC, STRING, "", "Topic that receives the audit log.", bare=True),
+    _read_only("sasl.enabled.mechanisms", LIST, "", "SASL mechanisms that clients can use."),
+    _read_only("sasl.oauthbearer.clock.skew.seconds", INT, "30", "Tolerated difference to the clock of the identity provider."),
+    _read_only("sasl.oauthbearer.expected.audience", LIST, "", "Audience that a token must have.", bare=True),
+    _read_only("sasl.oauthbearer.expected.issuer", STRING, "", "Issuer that a token must have.", bare=True),
+    _read_only(
         "sasl.oauthbearer.jwks.endpoint.url",
         STRING,
         "",
         "Source of the identity provider's keys. Credentials and the query of a URL are not shown.",
         bare=True,
     ),
-    _fixed("sasl.oauthbearer.scope.claim.name", STRING, "scope", "Claim of a token that contains its scopes."),
-    _fixed("sasl.oauthbearer.sub.claim.name", STRING, "sub", "Claim of a token that contains the name of the user."),
-    _fixed("ssl.client.auth", STRING, "none", "Whether clients of SSL listeners have certificates."),
-    _fixed("ssl.enabled.protocols", LIST, "TLSv1.2,TLSv1.3", "Versions of TLS that clients can use."),
-    _fixed("ssl.principal.mapping.rules", STRING, "DEFAULT", "Rules that map a certificate's subject to a principal."),
+    _read_only("sasl.oauthbearer.scope.claim.name", STRING, "scope", "Claim of a token that contains its scopes."),
+    _read_only("sasl.oauthbearer.sub.claim.name", STRING, "sub", "Claim of a token that contains the name of the user."),
+    _read_only("ssl.client.auth", STRING, "none", "Whether clients of SSL listeners have certificates."),
+    _read_only("ssl.enabled.protocols", LIST, "TLSv1.2,TLSv1.3", "Versions of TLS that clients can use."),
+    _read_only("ssl.principal.mapping.rules", STRING, "DEFAULT", "Rules that map a certificate's subject to a principal."),
 )
 
 BROKER_SETTINGS = of_brokers(
     [
         *map(_default_of_topics, (setting for setting in TOPIC_SETTINGS.values() if setting.broker_name)),
         *COORDINATOR_SETTINGS.values(),
-        _rate("leader"),
-        _rate("follower"),
+        _throttle_rate("leader"),
+        _throttle_rate("follower"),
         _node_list(DRAINED_NODES, "Nodes that lead no partition if another in-sync replica can. See `quorumlog nodes drain`."),
         _node_list(
             DECOMMISSIONED_NODES,
@@ -181,8 +181,8 @@ BROKER_SETTINGS = of_brokers(
             form="pairs of address:count, separated by commas",
         ),
         *(
-            _without_effect(*known)
-            for known in (
+            _without_effect(*definition)
+            for definition in (
                 ("background.threads", INT, "10", 1, "a node has one event loop"),
                 ("config.providers", LIST, "", 0, "values are used as they are"),
                 ("follower.fetch.last.tiered.offset.enable", BOOLEAN, "false", 0, "it is on if local retention is limited"),
@@ -226,95 +226,101 @@ BROKER_SETTINGS = of_brokers(
             )
         ),
         *SECURITY_SETTINGS,
-        _fixed("log.cleaner.enable", BOOLEAN, "true", "Has no effect: topics with cleanup.policy=compact are always compacted."),
-        _fixed("advertised.listeners", LIST, "", "Address that clients use for this node.", bare=True),
-        _fixed(
+        _read_only(
+            "log.cleaner.enable", BOOLEAN, "true", "Has no effect: topics with cleanup.policy=compact are always compacted."
+        ),
+        _read_only("advertised.listeners", LIST, "", "Address that clients use for this node.", bare=True),
+        _read_only(
             "allow.everyone.if.no.acl.found", BOOLEAN, "false", "Whether everybody may use a resource for which there is no ACL."
         ),
-        _fixed("authorizer.class.name", STRING, "", "Not empty if this node enforces ACLs."),
-        _fixed("super.users", LIST, "", "Principals that may do everything."),
-        _fixed(
+        _read_only("authorizer.class.name", STRING, "", "Not empty if this node enforces ACLs."),
+        _read_only("super.users", LIST, "", "Principals that may do everything."),
+        _read_only(
             "auto.create.topics.enable",
             BOOLEAN,
             "true",
             "Whether a topic is created when a client requests the metadata of an unknown topic.",
         ),
-        _fixed("auto.leader.rebalance.enable", BOOLEAN, "true", "Whether leadership returns to the preferred replicas."),
-        _fixed("broker.heartbeat.interval.ms", INT, "2000", "Interval between two heartbeats of a broker to the controller."),
-        _fixed("broker.id", INT, "-1", "Id of this node.", least=-1),
-        _fixed("broker.rack", STRING, "", "Rack of this node.", bare=True),
-        _fixed(
+        _read_only("auto.leader.rebalance.enable", BOOLEAN, "true", "Whether leadership returns to the preferred replicas."),
+        _read_only("broker.heartbeat.interval.ms", INT, "2000", "Interval between two heartbeats of a broker to the controller."),
+        _read_only("broker.id", INT, "-1", "Id of this node.", least=-1),
+        _read_only("broker.rack", STRING, "", "Rack of this node.", bare=True),
+        _read_only(
             "broker.session.timeout.ms",
             INT,
             "9000",
             "A broker is fenced if the controller receives no heartbeat from it for this time.",
         ),
-        _fixed("connections.max.idle.ms", LONG, "600000", "A client connection is closed if it has been idle for this time."),
-        _fixed("controller.quorum.voters", LIST, "", "Voters of the metadata quorum and their addresses."),
-        _fixed(
+        _read_only("connections.max.idle.ms", LONG, "600000", "A client connection is closed if it has been idle for this time."),
+        _read_only("controller.quorum.voters", LIST, "", "Voters of the metadata quorum and their addresses."),
+        _read_only(
             "default.replication.factor",
             INT,
             "1",
             "Number of replicas of a new topic if the request does not contain it.",
             least=1,
         ),
-        _fixed("delete.topic.enable", BOOLEAN, "true", "Whether topics can be deleted."),
-        _fixed("fetch.max.bytes", INT, "57671680", "Maximum number of bytes of records in one fetch response.", least=1024),
-        _fixed(
+        _read_only("delete.topic.enable", BOOLEAN, "true", "Whether topics can be deleted."),
+        _read_only("fetch.max.bytes", INT, "57671680", "Maximum number of bytes of records in one fetch response.", least=1024),
+        _read_only(
             "leader.imbalance.check.interval.seconds",
             LONG,
             "300",
             "Interval at which leadership returns to the preferred replicas.",
         ),
-        _fixed("listeners", LIST, "", "Address on which the node listens for clients."),
-        _fixed("log.dir", LIST, "", "Data directory of this node."),
-        _fixed("log.dirs", LIST, "", "Data directory of this node.", bare=True),
-        _fixed("remote.log.storage.system.enable", BOOLEAN, "false", "Whether this node has an object store for tiered storage."),
-        _fixed(
+        _read_only("listeners", LIST, "", "Address on which the node listens for clients."),
+        _read_only("log.dir", LIST, "", "Data directory of this node."),
+        _read_only("log.dirs", LIST, "", "Data directory of this node.", bare=True),
+        _read_only(
+            "remote.log.storage.system.enable", BOOLEAN, "false", "Whether this node has an object store for tiered storage."
+        ),
+        _read_only(
             "log.retention.check.interval.ms",
             LONG,
             "300000",
             "Interval between two checks of retention and of the age of segments.",
             least=1,
         ),
-        _fixed("max.incremental.fetch.session.cache.slots", INT, "1000", "Maximum number of fetch sessions."),
-        _fixed("node.id", INT, "-1", "Id of this node.", least=-1, bare=True),
-        _fixed("num.partitions", INT, "1", "Number of partitions of a new topic if the request does not contain it.", least=1),
-        _fixed(
+        _read_only("max.incremental.fetch.session.cache.slots", INT, "1000", "Maximum number of fetch sessions."),
+        _read_only("node.id", INT, "-1", "Id of this node.", least=-1, bare=True),
+        _read_only(
+            "num.partitions", INT, "1", "Number of partitions of a new topic if the request does not contain it.", least=1
+        ),
+        _read_only(
             "process.roles",
             LIST,
             "broker",
             "Roles of this node. Every node is a broker; a voter of the metadata quorum is also a controller.",
             bare=True,
         ),
-        _fixed(
+        _read_only(
             "replica.lag.time.max.ms",
             LONG,
             "30000",
             "A follower that has been behind for longer than this leaves the ISR.",
         ),
-        _fixed(
+        _read_only(
             "replica.selector.class",
             STRING,
             "",
             "Selects the replica from which a consumer reads. Without a class, consumers read from the leader.",
             bare=True,
         ),
-        _fixed("socket.request.max.bytes", INT, "104857600", "Size of the largest request that is accepted.", least=1),
-        _fixed(
+        _read_only("socket.request.max.bytes", INT, "104857600", "Size of the largest request that is accepted.", least=1),
+        _read_only(
             "transaction.max.timeout.ms", INT, "900000", "Maximum transaction.timeout.ms that a producer can request.", least=1
         ),
-        _fixed(
+        _read_only(
             "transaction.remove.expired.transaction.cleanup.interval.ms",
             INT,
             "3600000",
             "Interval between two searches for expired transactional ids.",
             least=1,
         ),
-        _fixed("transaction.state.log.num.partitions", INT, "50", "Number of partitions of __transaction_state.", least=1),
-        _fixed("transaction.state.log.replication.factor", INT, "3", "Number of replicas of __transaction_state.", least=1),
-        _fixed("transaction.state.log.segment.bytes", INT, "104857600", "segment.bytes of __transaction_state.", least=1024),
-        _fixed(
+        _read_only("transaction.state.log.num.partitions", INT, "50", "Number of partitions of __transaction_state.", least=1),
+        _read_only("transaction.state.log.replication.factor", INT, "3", "Number of replicas of __transaction_state.", least=1),
+        _read_only("transaction.state.log.segment.bytes", INT, "104857600", "segment.bytes of __transaction_state.", least=1024),
+        _read_only(
             "transactional.id.expiration.ms",
             INT,
             "604800000",
@@ -341,13 +347,13 @@ def describe_broker_config(
 
     If `node_id` is None, return only the settings that were set for all brokers, as Kafka does.
     """
-    own: Mapping[str, str] = {} if node_id is None else image.broker_configs.get(str(node_id), {})
-    of_all: Mapping[str, str] = image.broker_configs.get(CLUSTER_DEFAULT, {})
+    own_values: Mapping[str, str] = {} if node_id is None else image.broker_configs.get(str(node_id), {})
+    cluster_values: Mapping[str, str] = image.broker_configs.get(CLUSTER_DEFAULT, {})
     if node_id is None:
         entries = [
-            describe_setting(setting, (Synonym(setting.name, of_all[setting.name], SettingSource.ALL_BROKERS),))
+            describe_setting(setting, (Synonym(setting.name, cluster_values[setting.name], SettingSource.ALL_BROKERS),))
             for setting in selected(BROKER_SETTINGS, names)
-            if setting.name in of_all
+            if setting.name in cluster_values
         ]
     else:
         entries = [
@@ -355,9 +361,9 @@ def describe_broker_config(
             for setting in selected(BROKER_SETTINGS, names)
         ]
     wanted = None if names is None else set(names)
-    for name in unknown_names(BROKER_SETTINGS, own, of_all):
+    for name in unknown_names(BROKER_SETTINGS, own_values, cluster_values):
         if wanted is None or name in wanted:
-            given = ((own, SettingSource.BROKER), (of_all, SettingSource.ALL_BROKERS))
-            kept = [Synonym(name, values[name], source) for values, source in given if name in values]
-            entries.append(describe_unknown(kept, BROKER_SETTINGS))
+            sources = ((own_values, SettingSource.BROKER), (cluster_values, SettingSource.ALL_BROKERS))
+            synonyms = [Synonym(name, values[name], source) for values, source in sources if name in values]
+            entries.append(describe_unknown(synonyms, BROKER_SETTINGS))
     return entries

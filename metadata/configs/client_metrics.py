@@ -81,14 +81,14 @@ def wanted_of(image: Image, client: Mapping[str, str]) -> Wanted:
 
 def _matches(given: Map[str, str], client: Mapping[str, str]) -> bool:
     """Return whether the client satisfies every SELECTOR=REGEX condition of a subscription."""
-    tests = (test.partition("=") for test in split_list(given.get(MATCH, "")))
-    return all(_compiled(regex).fullmatch(client[selector]) is not None for selector, _, regex in tests)
+    conditions = (condition.partition("=") for condition in split_list(given.get(MATCH, "")))
+    return all(_compiled(regex).fullmatch(client[selector]) is not None for selector, _, regex in conditions)
 
 
 def check_client_metrics(given: Mapping[str, str]) -> None:
     """Validate the regular expressions of a metrics subscription. Raises INVALID_CONFIG if RE2 rejects one."""
-    for test in split_list(given.get(MATCH, "")):
-        _compiled(test.partition("=")[2])
+    for condition in split_list(given.get(MATCH, "")):
+        _compiled(condition.partition("=")[2])
 
 
 @lru_cache(maxsize=256)
@@ -102,4 +102,7 @@ def describe_client_metrics(image: Image, name: str, *, names: Iterable[str] | N
     if given is None:
         return []
     settings = selected(CLIENT_METRICS_SETTINGS, names)
-    return [describe_setting(one, own_layers(one, given, SettingSource.CLIENT_METRICS, one.default)) for one in settings]
+    return [
+        describe_setting(setting, own_layers(setting, given, SettingSource.CLIENT_METRICS, setting.default))
+        for setting in settings
+    ]

@@ -22,7 +22,7 @@ def why_unusable(image: Image, topic: str, broker_defaults: Mapping[str, str]) -
     view = TopicView(image, topic, broker_defaults)
     if not view.value(TOPIC_SETTINGS[TAKES_DEAD_LETTERS]):
         return f"it needs the setting {TAKES_DEAD_LETTERS}=true"
-    return next((f"it has both {one}" for one in conflicts_of(view) if one.feature is DEAD_LETTERS), None)
+    return next((f"it has both {conflict}" for conflict in conflicts_of(view) if conflict.feature is DEAD_LETTERS), None)
 
 
 def check_dead_letter_topics(before: Image, after: Image, groups: Iterable[str], broker_defaults: Mapping[str, str]) -> None:

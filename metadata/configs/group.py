@@ -195,15 +195,19 @@ def effective_group_config(image: Image, group_id: str, broker_defaults: Mapping
 def _group_config(static: frozenset[tuple[str, str]], given: Map[str, str] | None, is_pushed: bool) -> GroupConfig:
     """Build a group's effective settings from the broker's static configuration and the group's own values."""
     broker_defaults = dict(static)
-    own = {
+    group_values = {
         name: _within_bounds(name, _group_value(name, given or {}, broker_defaults), broker_defaults) for name in GROUP_SETTINGS
     }
-    share: dict[str, Any] = {one.name: own[one.name.replace("_", ".")] for one in fields(ShareConfig) if one.name != "is_pushed"}
+    share: dict[str, Any] = {
+        share_field.name: group_values[share_field.name.replace("_", ".")]
+        for share_field in fields(ShareConfig)
+        if share_field.name != "is_pushed"
+    }
     values: dict[str, Any] = {"share": ShareConfig(**share, is_pushed=is_pushed)}
-    for one in fields(GroupConfig):
-        if (setting := COORDINATOR_SETTINGS.get(one.name.replace("_", "."))) is not None:
-            value = own.get(setting.name.removeprefix("group."), coordinator_value(setting.name, broker_defaults))
-            values[one.name] = tuple(str(value).split(",")) if setting.type is SettingType.LIST else value
+    for config_field in fields(GroupConfig):
+        if (setting := COORDINATOR_SETTINGS.get(config_field.name.replace("_", "."))) is not None:
+            value = group_values.get(setting.name.removeprefix("group."), coordinator_value(setting.name, broker_defaults))
+            values[config_field.name] = tuple(str(value).split(",")) if setting.type is SettingType.LIST else value
     return GroupConfig(**values)
 
 
@@ -259,6 +263,8 @@ def describe_group_config(
     """Return the DescribeConfigs entries of a group. As in Kafka, the group does not have to exist."""
     given: Mapping[str, str] = image.group_configs.get(group_id, {})
     return [
-        describe_setting(one, own_layers(one, given, SettingSource.GROUP, broker_defaults.get(one.broker_name, one.default)))
-        for one in selected(GROUP_SETTINGS, names)
+        describe_setting(
+            setting, own_layers(setting, given, SettingSource.GROUP, broker_defaults.get(setting.broker_name, setting.default))
+        )
+        for setting in selected(GROUP_SETTINGS, names)
     ]

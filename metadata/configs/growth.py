@@ -20,7 +20,7 @@ def check_growth(before: Image | None, image: Image, topic: str) -> None:
     if before is None:
         reason: str | None = "has the offsets of another topic; create this one without it"
     else:
-        reason = _malformed(steps) or _unsuitable(steps, steps_of(before, topic), len(image.topics[topic].partitions))
+        reason = _why_malformed(steps) or _why_unsuitable(steps, steps_of(before, topic), len(image.topics[topic].partitions))
     if reason:
         raise ClusterError(ErrorCode.invalid_config, f"{GROWTH} {reason}")
 
@@ -36,7 +36,7 @@ def check_count(image: Image, topic: str, count: int) -> None:
         raise ClusterError(ErrorCode.invalid_partitions, reason)
 
 
-def _malformed(steps: tuple[Step, ...]) -> str | None:
+def _why_malformed(steps: tuple[Step, ...]) -> str | None:
     """Return why the growth steps are inconsistent in themselves, or None if they are consistent."""
     for step in steps:
         if step.after <= step.before or step.after % step.before:
@@ -49,15 +49,15 @@ def _malformed(steps: tuple[Step, ...]) -> str | None:
     return None
 
 
-def _unsuitable(steps: tuple[Step, ...], held: tuple[Step, ...], count: int) -> str | None:
+def _why_unsuitable(steps: tuple[Step, ...], previous_steps: tuple[Step, ...], partition_count: int) -> str | None:
     """Return why the last growth step exceeds a limit or does not fit the topic's partition count, or None if it fits."""
     last = steps[-1]
     if last.after > PARTITIONS_MAX:
         return f"allows {PARTITIONS_MAX} partitions, not {last.after}"
     if last.ends is not None:
-        return f"names {last.after} partitions, and the topic has {count}" if count < last.after else None
-    if last not in held and count != last.before:
-        return f"begins at {last.before} partitions, and the topic has {count}"
+        return f"names {last.after} partitions, and the topic has {partition_count}" if partition_count < last.after else None
+    if last not in previous_steps and partition_count != last.before:
+        return f"begins at {last.before} partitions, and the topic has {partition_count}"
     if len(steps_text(steps)) + END_CHARACTERS * last.before > TEXT_BYTES_MAX:
         return f"has no room for the offsets of {last.before} partitions"
     return None

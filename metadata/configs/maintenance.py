@@ -33,14 +33,14 @@ def without_node(image: Image, node_id: NodeId) -> Iterator[ConfigRecord]:
     """Yield the records that remove a node from the drained and decommissioned lists, so that its id can be used again."""
     for key in NODE_LISTS:
         if node_id in (listed := _listed(image, key)):
-            rest = ",".join(str(other) for other in sorted(listed - {node_id}))
-            yield ConfigRecord(ResourceKind.BROKER, CLUSTER_DEFAULT, key, rest or None)
+            remaining = ",".join(str(listed_id) for listed_id in sorted(listed - {node_id}))
+            yield ConfigRecord(ResourceKind.BROKER, CLUSTER_DEFAULT, key, remaining or None)
 
 
 def _listed(image: Image, key: str) -> frozenset[NodeId]:
     """Return the node ids in the cluster-wide list setting `key`."""
-    of_all = image.broker_configs.get(CLUSTER_DEFAULT)
-    text = of_all.get(key) if of_all is not None else None
+    cluster_values = image.broker_configs.get(CLUSTER_DEFAULT)
+    text = cluster_values.get(key) if cluster_values is not None else None
     return _node_ids(text) if text else frozenset()
 
 

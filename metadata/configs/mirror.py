@@ -76,7 +76,8 @@ class MirrorConfig(SourceConfig):
 
     def chosen(self, topics: Iterable[str]) -> list[str]:
         """Return those of the source's `topics` that the mirror copies, by name or by pattern, sorted."""
-        named, pattern = set(self.named_topics), compiled(self.topics_pattern, "topics.pattern")
+        named = set(self.named_topics)
+        pattern = compiled(self.topics_pattern, "topics.pattern")
         return sorted(name for name in topics if name in named or (not name.startswith("_") and pattern.fullmatch(name)))
 
 
@@ -157,8 +158,10 @@ MIRROR_SETTINGS = table_of(
 
 def mirror_config(given: Mapping[str, str]) -> MirrorConfig:
     """Parse the stored settings of a mirror, and fill in the defaults."""
-    settings = {one.name: MIRROR_SETTINGS[one.name.replace("_", ".")] for one in fields(MirrorConfig)}
-    values: dict[str, Any] = {name: one.value_of(given.get(one.name, one.default)) for name, one in settings.items()}
+    settings = {config_field.name: MIRROR_SETTINGS[config_field.name.replace("_", ".")] for config_field in fields(MirrorConfig)}
+    values: dict[str, Any] = {
+        name: setting.value_of(given.get(setting.name, setting.default)) for name, setting in settings.items()
+    }
     return MirrorConfig(**values)
 
 
@@ -184,7 +187,8 @@ def copied_acls(acls: Iterable[Acl], topics: Collection[str], groups_pattern: st
     groups = compiled(groups_pattern, "groups.pattern") if groups_pattern else None
 
     def applies(acl: Acl) -> bool:
-        name, is_prefix = acl.resource_name, acl.pattern_type is PatternType.PREFIXED
+        name = acl.resource_name
+        is_prefix = acl.pattern_type is PatternType.PREFIXED
         if acl.resource_type is ResourceType.GROUP:
             return groups is not None and (is_prefix or name == WILDCARD or bool(groups.fullmatch(name)))
         if acl.resource_type is ResourceType.TOPIC:
@@ -223,8 +227,8 @@ def check_mirror_config(before: Image, image: Image, name: str, keys: Iterable[s
     _check_source(name, config)
     compiled(config.topics_pattern, "topics.pattern", ErrorCode.invalid_config)
     compiled(config.groups_pattern, "groups.pattern", ErrorCode.invalid_config)
-    if own := [topic for topic in config.named_topics if is_internal(topic)]:
-        raise _invalid(name, f"{own[0]} belongs to its cluster; groups.pattern copies the offsets of groups")
+    if internal_topics := [topic for topic in config.named_topics if is_internal(topic)]:
+        raise _invalid(name, f"{internal_topics[0]} belongs to its cluster; groups.pattern copies the offsets of groups")
     if name in before.mirror_configs:
         _check_change(name, mirror_config(before.mirror_configs[name]), config, set(keys))
     for topic in topics_of(image, name):
@@ -249,7 +253,9 @@ def _check_change(name: str, old: MirrorConfig, new: MirrorConfig, keys: set[str
     if old.state == ENDED != new.state:
         raise _invalid(name, "it has ended, which is final: delete it, and create another")
     # Otherwise an operator could have the password sent to another server, and read it there.
-    is_redirected = any(getattr(old, one.name) != getattr(new, one.name) for one in fields(SourceConfig))
+    is_redirected = any(
+        getattr(old, source_field.name) != getattr(new, source_field.name) for source_field in fields(SourceConfig)
+    )
     if is_redirected and new.sasl_password and PASSWORD not in keys:
         raise _invalid(name, f"a change of its connection must give {PASSWORD} again")
 
@@ -264,4 +270,4 @@ def describe_mirror_config(image: Image, name: str, *, names: Iterable[str] | No
     if given is None:
         return []
     settings = selected(MIRROR_SETTINGS, names)
-    return [describe_own(one, given, SettingSource.ALL_BROKERS, is_hidden=one.name in SECRETS) for one in settings]
+    return [describe_own(setting, given, SettingSource.ALL_BROKERS, is_hidden=setting.name in SECRETS) for setting in settings]

@@ -31,7 +31,9 @@ def holds_state(topic: str) -> bool:
 
 def check_unprotected(image: Image, topic: str, broker_defaults: Mapping[str, str], danger: str) -> None:
     """Refuse a dangerous change of a protected topic. Raises POLICY_VIOLATION with `danger` in the message."""
-    if _is_own(topic, broker_defaults) and not topic_value(TOPIC_SETTINGS[ALLOW_UNSAFE], image, topic, broker_defaults):
+    if _is_written_by_nodes(topic, broker_defaults) and not topic_value(
+        TOPIC_SETTINGS[ALLOW_UNSAFE], image, topic, broker_defaults
+    ):
         contents = CONTENTS.get(topic, "the state of the cluster" if holds_state(topic) else "the audit log")
         raise ClusterError(
             ErrorCode.policy_violation,
@@ -44,7 +46,7 @@ def check_settings_are_safe(before: Image | None, image: Image, topic: str, brok
 
     `before` is None for a new topic. Raises POLICY_VIOLATION.
     """
-    if not _is_own(topic, broker_defaults):
+    if not _is_written_by_nodes(topic, broker_defaults):
         return
     new = effective_topic_config(image, topic, broker_defaults)
     old = effective_topic_config(before or image, topic if before else "", broker_defaults)  # a new one: the cluster's defaults
@@ -60,7 +62,7 @@ def check_settings_are_safe(before: Image | None, image: Image, topic: str, brok
         check_unprotected(image, topic, broker_defaults, "; ".join(dangers))
 
 
-def _is_own(topic: str, broker_defaults: Mapping[str, str]) -> bool:
+def _is_written_by_nodes(topic: str, broker_defaults: Mapping[str, str]) -> bool:
     """Return whether the nodes write this topic themselves: it stores their state or the audit log."""
     return holds_state(topic) or topic == broker_defaults.get(AUDIT_TOPIC)
 

@@ -105,18 +105,19 @@ _BOUNDED = (
 
 def _with_bounds(setting: Setting, least: int, most: int) -> list[Setting]:
     """Return the three broker settings for a share group setting: its default, its minimum and its maximum."""
-    rest, own = setting.name.removeprefix("share."), f"{setting.name} that a share group can have."
+    suffix = setting.name.removeprefix("share.")
+    description = f"{setting.name} that a share group can have."
     return [
-        replace(setting, name=f"group.share.{rest}"),
-        replace(setting, name=f"group.share.min.{rest}", default=str(least), documentation=f"Minimum {own}"),
-        replace(setting, name=f"group.share.max.{rest}", default=str(most), documentation=f"Maximum {own}"),
+        replace(setting, name=f"group.share.{suffix}"),
+        replace(setting, name=f"group.share.min.{suffix}", default=str(least), documentation=f"Minimum {description}"),
+        replace(setting, name=f"group.share.max.{suffix}", default=str(most), documentation=f"Maximum {description}"),
     ]
 
 
 _TOPIC_NAME = {"pattern": r"[a-zA-Z0-9._-]{0,249}", "form": "at most 249 letters, digits and ._-"}
 
 SHARE_BROKER_SETTINGS = (
-    *(one for bounded in _BOUNDED for one in _with_bounds(*bounded)),
+    *(setting for bounded in _BOUNDED for setting in _with_bounds(*bounded)),
     _number("group.share.max.size", 200, "Maximum number of members of a share group.", most=1_000),
     _number("group.share.max.share.sessions", 2_000, "Maximum number of share sessions on this broker."),
     _text(DEAD_LETTER_PREFIX, "dlq.", "Prefix that the name of a dead-letter topic (DLQ) must have.", **_TOPIC_NAME),

@@ -105,7 +105,10 @@ def _check_count(image: Image, name: str) -> None:
     if len(image.subscription_configs) > SUBSCRIPTIONS_MAX:
         raise _invalid(name, f"a cluster can have {SUBSCRIPTIONS_MAX} subscriptions")
     tenant = tenants_of(image).owner(name)
-    if tenant is not None and sum(one.startswith(tenant.prefix) for one in image.subscription_configs) > TENANT_SUBSCRIPTIONS_MAX:
+    if (
+        tenant is not None
+        and sum(subscription.startswith(tenant.prefix) for subscription in image.subscription_configs) > TENANT_SUBSCRIPTIONS_MAX
+    ):
         raise _invalid(name, f"tenant {tenant.name!r} can have {TENANT_SUBSCRIPTIONS_MAX} subscriptions")
 
 
@@ -195,6 +198,6 @@ def describe_subscription_config(
 ) -> list[ConfigDescription]:
     """Return the DescribeConfigs entries of a push subscription. Secrets are hidden unless `shows_secrets`."""
     return [
-        describe_own(one, given, SettingSource.GROUP, is_hidden=one.name in HIDDEN and not shows_secrets)
-        for one in selected(SUBSCRIPTION_SETTINGS, names)
+        describe_own(setting, given, SettingSource.GROUP, is_hidden=setting.name in HIDDEN and not shows_secrets)
+        for setting in selected(SUBSCRIPTION_SETTINGS, names)
     ]

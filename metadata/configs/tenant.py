@@ -55,7 +55,7 @@ TENANT_SETTINGS = table_of(
         _number(DEFAULT_PARTITIONS, "Partitions of a new topic that names no number.", most=INT_MAX),
         _number(DEFAULT_REPLICAS, "Replicas of a new topic that names no number.", most=INT_MAX),
         *(_number(name, documentation) for name, documentation in RATES.items()),
-        *(replace(one, name=TOPIC_DEFAULT + name, default="") for name, one in TOPIC_SETTINGS.items()),
+        *(replace(setting, name=TOPIC_DEFAULT + name, default="") for name, setting in TOPIC_SETTINGS.items()),
     ]
 )
 
@@ -129,8 +129,8 @@ def parse_tenant(name: str, given: Map[str, str]) -> Tenant:
     def after(beginning: str) -> dict[str, str]:
         return {key.removeprefix(beginning): given[key] for key in sorted(given) if key.startswith(beginning)}
 
-    own = (key for key in sorted(given) if not key.startswith((USER, TOPIC_DEFAULT)))
-    numbers = {key: int(given[key]) for key in own if TENANT_SETTINGS[key].type is SettingType.LONG}
+    plain_keys = (key for key in sorted(given) if not key.startswith((USER, TOPIC_DEFAULT)))
+    numbers = {key: int(given[key]) for key in plain_keys if TENANT_SETTINGS[key].type is SettingType.LONG}
     keeps_compacted = bool(TENANT_SETTINGS[KEEPS_COMPACTED].value_of(given.get(KEEPS_COMPACTED, "")))
     return Tenant(name, given.get(PREFIX, ""), tuple(after(USER)), numbers, after(TOPIC_DEFAULT), keeps_compacted)
 
@@ -139,4 +139,4 @@ def describe_tenant_config(image: Image, name: str, *, names: Iterable[str] | No
     """Return the DescribeConfigs entries of a tenant: only the settings that are set, because none has a default."""
     given: Mapping[str, str] = image.access.tenants.get(name, {})
     settings = selected(tenant_settings(sorted(given)), names)
-    return [describe_own(one, given, SettingSource.ALL_BROKERS) for one in settings if one.name in given]
+    return [describe_own(setting, given, SettingSource.ALL_BROKERS) for setting in settings if setting.name in given]

@@ -113,13 +113,13 @@ SCRUB_REQUEST = "quorumlog.scrub.request"
 ALLOW_UNSAFE = "quorumlog.allow.unsafe.changes"
 
 
-def _throttled(who: str) -> Setting:
+def _throttled(side: str) -> Setting:
     """Define the list of throttled replicas of one side: "leader" or "follower"."""
     return Setting(
-        f"{who}.replication.throttled.replicas",
+        f"{side}.replication.throttled.replicas",
         SettingType.LIST,
         "",
-        f"Replicas to which the broker's {who}.replication.throttled.rate applies while they are not in sync.",
+        f"Replicas to which the broker's {side}.replication.throttled.rate applies while they are not in sync.",
         pattern=r"\*|[0-9]{1,10}:[0-9]{1,10}",
         form="*, or partition:broker pairs with commas between them",
     )
@@ -294,7 +294,7 @@ TOPIC_SETTINGS = table_of(
     ]
 )
 
-FIELDS = {one.name.replace("_", "."): one.name for one in fields(TopicConfig)}
+FIELDS = {config_field.name.replace("_", "."): config_field.name for config_field in fields(TopicConfig)}
 OBEYED = tuple((FIELDS[name], setting) for name, setting in TOPIC_SETTINGS.items() if name in FIELDS)
 DECLARED = tuple(setting for feature in FEATURES for setting in feature.settings if setting.name not in FIELDS)
 DECLARED_DEFAULTS: Mapping[str, Value] = {setting.name: setting.value_of(setting.default) for setting in DECLARED}

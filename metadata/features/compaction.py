@@ -61,7 +61,7 @@ SETTINGS = (
 
 COMPACTION_SETTINGS = StateKind(
     name="settings of compaction",
-    stored_in=tuple(one.name for one in SETTINGS if one.name != COMPACTION_REQUEST),
+    stored_in=tuple(setting.name for setting in SETTINGS if setting.name != COMPACTION_REQUEST),
     needs=(TOPICS,),
     mirror=INCLUDED,
     bucket=CARRIED,

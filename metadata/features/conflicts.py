@@ -37,15 +37,15 @@ class HeldState:
 
         If the request for a topic's state failed, its error is raised. Topics with unknown state are noted for `check_complete`.
         """
-        found = []
+        topics_with_data = []
         for topic in topics:
             if (features := self._known.get(topic)) is None:
                 self._missing.add(topic)
             elif isinstance(features, ClusterError):
                 raise features
             elif feature.name in features:
-                found.append(topic)
-        return found
+                topics_with_data.append(topic)
+        return topics_with_data
 
     def check_complete(self) -> None:
         """Raise StateNeeded if `topics_with` was asked about a topic whose state is not known yet."""
@@ -88,7 +88,11 @@ SWITCHES_OF_BROKERS = frozenset(
 def conflicts_of(topic: TopicView) -> list[Conflict]:
     """Return the conflicts between the features that are switched on for the topic."""
     features = _features_of(topic)
-    return [one for one in CONFLICTS if one.feature in features and one.other in features and one.holds_at(topic.image.level)]
+    return [
+        conflict
+        for conflict in CONFLICTS
+        if conflict.feature in features and conflict.other in features and conflict.holds_at(topic.image.level)
+    ]
 
 
 def needed_settings(feature: Declaration) -> dict[str, str]:
@@ -96,8 +100,15 @@ def needed_settings(feature: Declaration) -> dict[str, str]:
 
     The nodes set them on a topic that they create for the feature, so that no default can add a conflict.
     """
-    others = (one.other if one.feature is feature else one.feature for one in CONFLICTS if feature in one[:2])
-    return {key: value for other in others if other.switch for key, value in other.switch.off.items()}
+    conflicting = (
+        conflict.other if conflict.feature is feature else conflict.feature for conflict in CONFLICTS if feature in conflict[:2]
+    )
+    return {
+        key: value
+        for conflicting_feature in conflicting
+        if conflicting_feature.switch
+        for key, value in conflicting_feature.switch.off.items()
+    }
 
 
 def check_features(
@@ -149,14 +160,14 @@ def _check_topic(topic: TopicView, old: list[Declaration] | None, state: HeldSta
     added = [feature for feature in features if feature not in (old or ())]
     for feature in added:
         feature.check_level(topic.image)
-    for conflict in (one for one in CONFLICTS if one.holds_at(topic.image.level)):
+    for conflict in (candidate for candidate in CONFLICTS if candidate.holds_at(topic.image.level)):
         if conflict.feature in features and conflict.other in features and (conflict.feature in added or conflict.other in added):
             raise ClusterError(ErrorCode.invalid_config, f"topic {topic.name!r} cannot have both {conflict}")
-        ended = conflict.feature
-        may_have_state = old is not None and ended.state is not None and topic.image.level >= ended.level
-        if conflict.other in added and may_have_state and state.topics_with(ended, [topic.name]):
-            message = f"topic {topic.name!r} may have {ended.state}, and cannot have both {conflict}"
-            raise ClusterError(ErrorCode.invalid_config, f"{message}. Switch off {ended.name} first, and wait")
+        stateful_feature = conflict.feature
+        may_have_state = old is not None and stateful_feature.state is not None and topic.image.level >= stateful_feature.level
+        if conflict.other in added and may_have_state and state.topics_with(stateful_feature, [topic.name]):
+            message = f"topic {topic.name!r} may have {stateful_feature.state}, and cannot have both {conflict}"
+            raise ClusterError(ErrorCode.invalid_config, f"{message}. Switch off {stateful_feature.name} first, and wait")
 
 
 def _described(feature: Declaration) -> str:

@@ -29,7 +29,7 @@ SETTINGS = (
 
 GROWTHS = StateKind(
     name="growths in order",
-    stored_in=tuple(one.name for one in SETTINGS),
+    stored_in=tuple(setting.name for setting in SETTINGS),
     needs=(TOPICS,),
     mirror=INCLUDED,
     bucket=CARRIED,

@@ -52,7 +52,7 @@ WORDS = {
 
 def render() -> str:
     """Return the text of `docs/combinations.md`, in Markdown."""
-    pairs = "".join(f"| {one.feature.name} | {one.other.name} | {one.reason} |\n" for one in CONFLICTS)
+    pairs = "".join(f"| {conflict.feature.name} | {conflict.other.name} | {conflict.reason} |\n" for conflict in CONFLICTS)
     return HEAD + pairs + MIDDLE + "".join(map(_row, FEATURES)) + STATE_KINDS_HEAD + "".join(map(_state_kind_row, STATE_KINDS))
 
 

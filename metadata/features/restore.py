@@ -36,5 +36,5 @@ def lost_replicas(image: Image) -> dict[str, int]:
     return {
         name: count
         for name, count in sorted(counts.items())
-        if any(len(one.replicas) < count for one in image.topics[name].partitions.values())
+        if any(len(partition.replicas) < count for partition in image.topics[name].partitions.values())
     }

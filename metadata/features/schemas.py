@@ -12,7 +12,7 @@ TOPIC_NAME, RECORD_NAME, TOPIC_RECORD_NAME = (
 )
 
 
-def _of_schemas(part: str) -> tuple[Setting, Setting]:
+def _confluent_settings(part: str) -> tuple[Setting, Setting]:
     """Define Confluent's two settings, validation and subject name strategy, for one part of a record: "key" or "value"."""
     return (
         flag_setting(
@@ -31,7 +31,7 @@ def _of_schemas(part: str) -> tuple[Setting, Setting]:
     )
 
 
-KEYS, VALUES = _of_schemas("key"), _of_schemas("value")
+KEYS, VALUES = _confluent_settings("key"), _confluent_settings("value")
 STRATEGY_SETTINGS = KEYS[1], VALUES[1]
 MODE = Setting(
     "quorumlog.schema.validation",
@@ -60,7 +60,7 @@ SETTINGS = (
 
 SCHEMAS = StateKind(
     name="schemas and their validation",
-    stored_in=tuple(one.name for one in SETTINGS),
+    stored_in=tuple(setting.name for setting in SETTINGS),
     needs=(TOPICS,),
     mirror=Handling(Outcome.INCLUDED, "the schemas with `--schemas`"),
     bucket=INCLUDED,
@@ -75,7 +75,7 @@ VALIDATION = Declaration(
     switch=Switch(
         f"{MODE.name}, {KEYS[0].name} or {VALUES[0].name}",
         lambda topic: topic.value(MODE) != "none" or bool(topic.value(KEYS[0]) or topic.value(VALUES[0])),
-        {one.name: one.default for one in (MODE, KEYS[0], VALUES[0])},
+        {setting.name: setting.default for setting in (MODE, KEYS[0], VALUES[0])},
     ),
     state=None,
     conflicts={},

@@ -54,10 +54,14 @@ def _exempt_topics(image: Image) -> Iterator[str]:
 
     They prevent a downgrade: an older controller would lower their retention to the limit when any of their settings changes.
     """
-    limits = {one["prefix"]: int(one["retention.ms.max"]) for one in image.access.tenants.values() if "retention.ms.max" in one}
-    for topic, own in image.topic_configs.items():
-        for prefix, most in limits.items() if topic.endswith(OF_STREAMS) else ():
-            if topic.startswith(prefix) and not 0 <= int(own.get("retention.ms", 0)) <= most:
+    limits = {
+        tenant["prefix"]: int(tenant["retention.ms.max"])
+        for tenant in image.access.tenants.values()
+        if "retention.ms.max" in tenant
+    }
+    for topic, topic_settings in image.topic_configs.items():
+        for prefix, limit_ms in limits.items() if topic.endswith(OF_STREAMS) else ():
+            if topic.startswith(prefix) and not 0 <= int(topic_settings.get("retention.ms", 0)) <= limit_ms:
                 yield topic
 
 

@@ -47,7 +47,7 @@ SETTINGS = (
 
 TIERING = StateKind(
     name="settings of tiered storage",
-    stored_in=("BucketRecord", "RemoteRecord", *(one.name for one in SETTINGS)),
+    stored_in=("BucketRecord", "RemoteRecord", *(setting.name for setting in SETTINGS)),
     needs=(TOPICS,),
     mirror=left("the copy keeps all records on the disks. Switch tiered storage on after the promotion"),
     bucket=CARRIED,
