@@ -1,4 +1,4 @@
-"""Kafka's bytes: framing, messages, record batches, error codes. No I/O.
+"""Kafka's wire formats: framing, messages, record batches, error codes. No I/O.
 
 Change here: the format of requests, responses and batches.
 """

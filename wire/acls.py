@@ -1,4 +1,4 @@
-"""The words of Kafka's access control lists, with Kafka's numbers (`org.apache.kafka.common.acl` and `.resource`)."""
+"""The enumerations of Kafka's access control lists, with Kafka's numbers (`org.apache.kafka.common.acl` and `.resource`)."""
 
 from collections.abc import Mapping
 from enum import IntEnum
@@ -46,7 +46,7 @@ class Operation(IntEnum):
 
 
 class Permission(IntEnum):
-    """ANY is for filters only."""
+    """Whether an ACL allows or denies its operation. ANY is for filters only."""
 
     ANY = 1
     DENY = 2
@@ -77,5 +77,8 @@ OPERATIONS: Mapping[ResourceType, tuple[Operation, ...]] = {
 
 
 def lacks(authorized_operations: int, operation: Operation) -> bool:
-    """By the bits in a response (KIP-430). They are negative if the server has not provided them."""
+    """Return whether a response's bit field of authorized operations (KIP-430) excludes the operation.
+
+    A negative value means that the server has not provided the bits, and gives False.
+    """
     return authorized_operations >= 0 and not authorized_operations & 1 << operation

@@ -1,10 +1,10 @@
-"""ApiVersions, v0 to v4: the first request of a client, sent before it knows what the broker speaks.
+"""ApiVersions, v0 to v4: the first request of a client, sent before it knows which versions the broker supports.
 
     v1: throttle time    v3: flexible, client software name and version (KIP-511)    v4: feature ranges from 0
 
 Its rules differ from those of all others:
 
-- The header of an answer is always v0 (headers.py).
+- The header of a response is always v0 (headers.py).
 - A version that we do not know is answered with a v0 body, UNSUPPORTED_VERSION and our ranges, so that the client can try again.
   (The Java client reads a wrong body as a throttle time and waits for ever.)
 - A client name or version with other characters than letters, digits, dots and hyphens gets INVALID_REQUEST.
@@ -24,7 +24,10 @@ ZERO_AS_LEAST_FROM = 4
 
 @dataclass(frozen=True, slots=True)
 class Feature:
-    """What the whole cluster can do at a level (KIP-584); at level 0 it cannot, and the feature is not listed as finalized."""
+    """A versioned feature of the cluster (KIP-584): the range of levels that this node supports, and the current level.
+
+    At level 0 the feature is off, and is not listed as finalized.
+    """
 
     name: str
     least: int
@@ -36,17 +39,17 @@ CLIENT_SOFTWARE = re.compile(r"[a-zA-Z0-9](?:[a-zA-Z0-9\-.]*[a-zA-Z0-9])?")
 
 
 def is_valid_client_software(name: str, version: str) -> bool:
-    """What a client of v3 or later says about itself."""
+    """Return whether the software name and version that a client reports (v3 and later) have the allowed form."""
     return all(CLIENT_SOFTWARE.fullmatch(text) for text in (name, version))
 
 
 def encode_api_versions(
     version: int, error_code: int, apis: Mapping[int, Sequence[int]], features: Sequence[Feature] = (), epoch: int = -1
 ) -> bytes:
-    """The body, in v0 if the version is none of ours.
+    """Encode the body of an ApiVersions response; as v0 if the requested version is not supported.
 
-    `apis` says in which versions each API key is served: a range, or the least and the greatest. `epoch` rises whenever a
-    feature's level changes; -1 is "not known".
+    `apis` has the served versions of each API key: a range, or the minimum and the maximum. `epoch` rises whenever a feature's
+    level changes; -1 means unknown.
     """
     ranges = [{"api_key": key, "min_version": versions[0], "max_version": versions[-1]} for key, versions in sorted(apis.items())]
     body: dict[str, object] = {"error_code": error_code, "api_keys": ranges}
@@ -57,6 +60,7 @@ def encode_api_versions(
 
 def _features(version: int, features: Sequence[Feature], epoch: int) -> dict[str, object]:
     # Older clients cannot read a least level of 0 (KAFKA-17492).
+    """Return the response fields that list the supported and the finalized features."""
     sent = [one for one in features if one.least > 0 or version >= ZERO_AS_LEAST_FROM]
     return {
         "supported_features": [{"name": one.name, "min_version": one.least, "max_version": one.most} for one in sent],

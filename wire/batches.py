@@ -7,7 +7,7 @@
          17  CRC-32C                uint32   over everything from byte 21 to the end
          21  attributes             int16    bits 0-2 compression, 3 timestamp type, 4 transactional, 5 control, 6 delete horizon
          23  last offset delta      int32
-         27  base timestamp         int64    ms; with a delete horizon that, and records count from it all the same (KIP-534)
+         27  base timestamp         int64    ms; or the delete horizon, from which the records' deltas then count (KIP-534)
          35  max timestamp          int64    ms
          43  producer id            int64    -1 without idempotence
          51  producer epoch         int16
@@ -48,15 +48,15 @@ assert HEADER_SIZE == 61
 
 
 class BatchError(ValueError):
-    """Bytes that are not a whole, sound v2 batch."""
+    """Bytes that are not a complete, valid v2 record batch."""
 
 
 class CorruptBatch(BatchError):
-    """The checksum does not match the content."""
+    """A batch whose checksum does not match its content."""
 
 
 class InvalidBatch(BatchError):
-    """A batch as it was written, and as none may be."""
+    """A batch that violates the rules of the format as its producer wrote it, rather than through damage."""
 
 
 class OldFormat(InvalidBatch):
@@ -64,6 +64,8 @@ class OldFormat(InvalidBatch):
 
 
 class BatchHeader(NamedTuple):
+    """The fields of the 61 bytes with which a record batch begins, in their order on the wire."""
+
     base_offset: Offset
     batch_length: int
     leader_epoch: LeaderEpoch
@@ -80,7 +82,7 @@ class BatchHeader(NamedTuple):
 
     @property
     def size(self) -> int:
-        """Bytes of the whole batch, its first 12 included."""
+        """The size of the whole batch in bytes, including the base offset and the length field."""
         return self.batch_length + LENGTH_OVERHEAD
 
     @property
@@ -92,12 +94,12 @@ class BatchHeader(NamedTuple):
         return self.base_offset + self.last_offset_delta + 1
 
     def placed(self, base_offset: Offset, leader_epoch: LeaderEpoch) -> "BatchHeader":
-        """With the two fields that the leader writes."""
+        """Return a copy of the header with the base offset and the leader epoch that the leader assigns."""
         return tuple.__new__(BatchHeader, (base_offset, self.batch_length, leader_epoch, *self[3:]))
 
     @property
     def compression(self) -> int:
-        """0 none, 1 gzip, 2 snappy, 3 lz4, 4 zstd."""
+        """The number of the compression codec: 0 none, 1 gzip, 2 snappy, 3 lz4, 4 zstd."""
         return self.attributes & COMPRESSION_MASK
 
     @property
@@ -114,18 +116,19 @@ class BatchHeader(NamedTuple):
 
     @property
     def is_own_control(self) -> bool:
-        """A control batch without a producer is no marker of a transaction: a node has made it, for its own purposes."""
+        """Whether a node made this control batch for its own purposes. Unlike a transaction marker, it has no producer."""
         return self.producer_id < 0 and self.is_control
 
     @property
     def delete_horizon_ms(self) -> int:
-        """From then on a compaction removes the deletions, or the mark of a transaction, in this batch; -1 if none set it yet."""
+        """The time from which compaction may remove this batch's tombstones or transaction marker; -1 if it is not set yet."""
         return self.base_timestamp if self.attributes & DELETE_HORIZON else NO_TIMESTAMP
 
     @property
     def newest_timestamp(self) -> int:
-        """Of its records, as far as the header shows; an emptied batch keeps the timestamp of what it held, which nobody can find
-        any more.
+        """The newest timestamp of the batch's records as far as the header shows, or -1 if there is none.
+
+        An emptied batch gives -1: its header keeps the timestamp of records that can no longer be found.
         """
         if not self.record_count:
             return NO_TIMESTAMP
@@ -135,7 +138,7 @@ class BatchHeader(NamedTuple):
 
     @property
     def hides_timestamps(self) -> bool:
-        """Whether its records have timestamps of which the header says nothing: the first record's is near to all of them.
+        """Whether the records have timestamps although `max_timestamp` is unset. The base timestamp then approximates them.
 
         Some producers send such batches. Leaders correct them, but logs may have some from before.
         """
@@ -154,12 +157,15 @@ class BatchHeader(NamedTuple):
 
 
 def is_old_format(buffer: Buffer, position: int = 0) -> bool:
-    """Whether a message of Kafka 0.10 or earlier begins there. Its magic byte is where that of a batch is."""
+    """Return whether a message of format v0 or v1 (Kafka 0.10 or earlier) begins at `position`.
+
+    All formats have the magic byte at the same position.
+    """
     return len(buffer) - position > 16 and buffer[position + 16] in (0, 1)
 
 
 def read_header(buffer: Buffer, position: int = 0) -> BatchHeader:
-    """The header at `position`. Raises BatchError if it is cut short, or is no v2 header with a possible length."""
+    """Parse the batch header at `position`. Raises BatchError if it is truncated, not v2, or has impossible values."""
     if len(buffer) - position < HEADER_SIZE:
         if is_old_format(buffer, position):
             raise OldFormat(f"message format v{buffer[position + 16]}; only v2 record batches are taken")
@@ -177,7 +183,7 @@ def read_header(buffer: Buffer, position: int = 0) -> BatchHeader:
 
 
 def iterate_headers(buffer: Buffer) -> Iterator[tuple[int, BatchHeader]]:
-    """(position, header) of each batch in a buffer of whole batches. Raises BatchError at anything else, a cut end included."""
+    """Yield (position, header) for each batch in the buffer. Raises BatchError at an invalid or incomplete batch."""
     position, end = 0, len(buffer)
     while position < end:
         header = read_header(buffer, position)
@@ -189,12 +195,12 @@ def iterate_headers(buffer: Buffer) -> Iterator[tuple[int, BatchHeader]]:
 
 
 def check_crc(batch: Buffer, header: BatchHeader) -> None:
-    """Raises CorruptBatch unless the CRC of this one whole batch matches."""
+    """Verify the CRC of one complete batch. Raises CorruptBatch if it does not match."""
     seen = crc32c(memoryview(batch)[CRC_START:])
     if seen != header.crc:
         raise CorruptBatch(f"CRC-32C {seen:#010x}, the header says {header.crc:#010x}")
 
 
 def stamped_prefix(header: BatchHeader, *, base_offset: Offset, leader_epoch: LeaderEpoch) -> bytes:
-    """The first 16 bytes of a batch with the leader's offset and epoch in place; the rest is stored as it came."""
+    """Return the first 16 bytes of the batch with the leader's offset and epoch filled in. The rest is stored as it arrived."""
     return PREFIX.pack(base_offset, header.batch_length, leader_epoch)

@@ -1,4 +1,4 @@
-"""Which messages there are: the APIs and versions of Apache Kafka 4.3."""
+"""The APIs and versions of Apache Kafka 4.3 that the codec knows."""
 
 from .codes import VERSIONS
 
@@ -13,7 +13,7 @@ _VERSIONS = {int(key): versions for key, versions in VERSIONS.items()}
 
 
 def api_name(api_key: int) -> str:
-    """Such as "list_offsets", and "api 999" of a number that stands for nothing."""
+    """Return the name of an API, such as "list_offsets", or "api 999" for an unknown key."""
     return _NAMES.get(api_key) or f"api {api_key}"
 
 
@@ -22,5 +22,5 @@ def known_apis() -> tuple[int, ...]:
 
 
 def known_versions(api_key: int) -> range:
-    """The versions that can be decoded and encoded, without a gap; empty of a key that stands for nothing."""
+    """Return the versions of an API that can be decoded and encoded; an empty range for an unknown key."""
     return _VERSIONS.get(api_key, range(0))

@@ -1,7 +1,7 @@
 """Messages to bytes and back, for every API and version in the catalogue.
 
     decode_request(api_key, version, frame, position) -> Struct        a handler's input
-    encode_response(api_key, version, {"topics": [...]}) -> bytes      a handler's answer
+    encode_response(api_key, version, {"topics": [...]}) -> bytes      a handler's output
 
 Produce and Fetch requests have codecs of their own (produce.py, fetch.py), which do not copy records.
 """
@@ -27,10 +27,11 @@ __all__ = [
 
 
 def decode_request(api_key: int, version: int, frame: Buffer, position: int = 0, *, items_max: int = ITEMS_MAX) -> Struct:
-    """The request whose body begins at `position`. What follows it is ignored, as Kafka does: librdkafka 2.16 has three bytes too
-    many in a Metadata request for all topics.
+    """Decode the request whose body begins at `position`.
 
-    Raises DecodeError if it is anything else, TooManyItems if all its arrays together have more than `items_max` items, KeyError
+    As in Kafka, bytes after the body are ignored: librdkafka 2.16 sends three extra bytes in a Metadata request for all topics.
+
+    Raises DecodeError for a malformed request, TooManyItems if its arrays together have more than `items_max` items, and KeyError
     if the version is not in catalogue.known_versions.
     """
     return _decode(api_key, version, Direction.REQUEST, Cursor(frame, position, items_max=items_max))
@@ -39,7 +40,7 @@ def decode_request(api_key: int, version: int, frame: Buffer, position: int = 0,
 def decode_request_start(
     api_key: int, version: int, frame: Buffer, position: int, *, items_max: int, items_read_max: int
 ) -> Struct:
-    """As decode_request, but the arrays have only their first items, at most `items_max` together.
+    """Decode an oversized request, but keep only the first items of its arrays, at most `items_max` in total.
 
     Raises TooManyItems if more than `items_read_max` structs or texts would have to be read.
     """
@@ -48,22 +49,25 @@ def decode_request_start(
 
 
 def decode_response(api_key: int, version: int, frame: Buffer, position: int = 0, *, allows_rest: bool = False) -> Struct:
-    """As decode_request, but without `allows_rest` the response must end with the frame."""
+    """Decode the response whose body begins at `position`. Raises the same errors as `decode_request`.
+
+    Bytes after the body are an error unless `allows_rest` is set.
+    """
     cursor = Cursor(frame, position, items_max=RESPONSE_ITEMS_MAX)
     return _decode(api_key, version, Direction.RESPONSE, cursor, is_whole=not allows_rest)
 
 
 def encode_response(api_key: int, version: int, body: Body) -> bytes:
-    """The body of nested mappings and sequences, by the names of the schema.
+    """Encode the body of a response from nested mappings and sequences, with the schema's field names as keys.
 
-    What is missing takes the schema's default; what this version lacks is dropped. Raises EncodeError for a name that no version
-    has, or a value that its field cannot hold, KeyError if the version is not in catalogue.known_versions.
+    A missing field gets its default, and a field that this version lacks is dropped. Raises EncodeError for a name that no
+    version has or a value that its field cannot hold, and KeyError if the version is not in catalogue.known_versions.
     """
     return _encode(api_key, version, Direction.RESPONSE, body)
 
 
 def encode_request(api_key: int, version: int, body: Body) -> bytes:
-    """As encode_response."""
+    """Encode the body of a request from nested mappings and sequences, by the same rules as `encode_response`."""
     return _encode(api_key, version, Direction.REQUEST, body)
 
 

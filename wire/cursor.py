@@ -1,7 +1,7 @@
-"""A place in a frame that came from the network, from which values are taken one by one.
+"""Reads the values of Kafka's protocol one by one from a frame that came from the network.
 
-Nothing is believed: each length and count is held against the bytes that are left before anything is made from it, so that no
-claim of a stranger reserves memory. What does not fit raises DecodeError with a sentence that names the field.
+The input is not trusted. Each length and count is checked against the remaining bytes before anything is built from it, so that a
+false length cannot allocate memory. Invalid input raises DecodeError with a message that names the field.
 """
 
 import struct
@@ -19,25 +19,29 @@ INT16 = struct.Struct(">h")
 INT32 = struct.Struct(">i")
 INT64 = struct.Struct(">q")
 
-# Two bytes on the wire can become a struct of 200 in memory, and an error of its own in the answer, made in 50 microseconds. A
-# message with more items than this is not decoded at once, while nobody else is served, but beside the event loop.
+# Two bytes on the wire can become a struct of 200 bytes in memory, and an error in the response that takes 50 microseconds to
+# build. A message with more items than this would block the event loop, so it is decoded outside of it.
 ITEMS_MAX = 2_000
-RESPONSE_ITEMS_MAX = 1_000_000  # of a node that got our request
+RESPONSE_ITEMS_MAX = 1_000_000  # in the response to a request that we sent
 TEXT_BYTES_MAX = 0x7FFF  # also where the length is a varint, as in Kafka
 VARINT_BYTES_MAX = 5
 VARLONG_BYTES_MAX = 10
 
 
 class DecodeError(ValueError):
-    """Bytes that are not the message they claim to be."""
+    """Bytes that cannot be decoded as the expected message."""
 
 
 class TooManyItems(DecodeError):
-    """More items than the reader of the message wants to build; the message may be right."""
+    """A message has more array items than the caller allows. The message itself may be valid."""
 
 
 class Cursor:
-    """Lives as long as one message is decoded. `end` is the position behind the last byte that may be read."""
+    """A bounds-checked read position in a frame, used to decode one message.
+
+    `end` is the position after the last byte that may be read. `items_left` is the number of array items that the message may
+    still have. The `name` argument of each method names the field in error messages.
+    """
 
     __slots__ = ("end", "frame", "items_left", "position")
 
@@ -48,7 +52,7 @@ class Cursor:
         self.items_left = items_max
 
     def take(self, size: int, name: str) -> int:
-        """Steps over `size` bytes and returns where they begin."""
+        """Advance by `size` bytes, and return the position at which they begin."""
         start = self.position
         if size > self.end - start:
             raise DecodeError(f"{name} takes {size} bytes at {start}, but only {self.end - start} are left")
@@ -78,12 +82,12 @@ class Cursor:
         return self._long_varint(name, bytes_max=VARINT_BYTES_MAX)
 
     def signed_varint(self, name: str) -> int:
-        """Zigzag, at most 32 bits."""
+        """Read a zigzag-encoded integer of at most 32 bits."""
         value = self.unsigned_varint(name)
         return (value >> 1) ^ -(value & 1)
 
     def signed_varlong(self, name: str) -> int:
-        """Zigzag, at most 64 bits."""
+        """Read a zigzag-encoded integer of at most 64 bits."""
         position = self.position
         if position < self.end and (value := self.frame[position]) < 0x80:
             self.position = position + 1
@@ -105,6 +109,7 @@ class Cursor:
         raise DecodeError(f"{name} at {start} is no varint of at most {bytes_max} bytes")
 
     def text(self, length: int, name: str) -> str:
+        """Read `length` bytes as UTF-8. Invalid bytes become U+FFFD."""
         if length > TEXT_BYTES_MAX:
             raise DecodeError(f"{name} has {length} bytes, allowed are {TEXT_BYTES_MAX}")
         start = self.take(length, name)
@@ -115,11 +120,12 @@ class Cursor:
             return _replaced(raw)
 
     def blob(self, length: int, name: str) -> bytes:
+        """Read `length` bytes as a copy."""
         start = self.take(length, name)
         return bytes(self.frame[start : start + length])
 
     def view(self, length: int, name: str) -> memoryview:
-        """Bytes that stay where they are; the view keeps the frame alive."""
+        """Read `length` bytes without copying them. The view keeps the frame alive."""
         start = self.take(length, name)
         return memoryview(self.frame)[start : start + length]
 
@@ -128,14 +134,14 @@ class Cursor:
         return uuid_of(raw)
 
     def length(self, *, flexible: bool, name: str) -> int:
-        """The length of bytes, or the count of an array: int32, or varint less one. -1 is null."""
+        """Read the length of a byte string or an array: an int32, or if `flexible` a varint minus one. -1 means null."""
         value = self.unsigned_varint(name) - 1 if flexible else self.int32(name)
         if value < -1:
             raise DecodeError(f"{name} at {self.position} has length {value}")
         return value
 
     def text_length(self, *, flexible: bool, name: str) -> int:
-        """The length of a string: int16, or varint less one. -1 is null."""
+        """Read the length of a string: an int16, or if `flexible` a varint minus one. -1 means null."""
         value = self.unsigned_varint(name) - 1 if flexible else self.int16(name)
         if value < -1:
             raise DecodeError(f"{name} at {self.position} has length {value}")
@@ -149,17 +155,20 @@ class Cursor:
         return self.text(not_null(self.text_length(flexible=flexible, name=name), name), name)
 
     def count(self, *, flexible: bool, item_bytes_min: int, name: str) -> int:
-        """The count of an array that may not be null."""
+        """Read the item count of a non-null array, and check it with `claim_items`."""
         return self.claim_items(not_null(self.length(flexible=flexible, name=name), name), item_bytes_min, name)
 
     def claim(self, count: int, item_bytes_min: int, name: str) -> int:
-        """`count`, if so many items of at least so many bytes can still follow."""
+        """Check that the remaining bytes can hold `count` items of at least `item_bytes_min` bytes each, and return `count`."""
         if count * item_bytes_min > self.end - self.position:
             raise DecodeError(f"{name} claims {count} items, but only {self.end - self.position} bytes are left")
         return count
 
     def claim_items(self, count: int, item_bytes_min: int, name: str) -> int:
-        """As claim, of items that will be built, of which one message may have only so many in all its arrays together."""
+        """Check `count` against the remaining bytes, deduct it from the message's budget of items, and return it.
+
+        All arrays of a message share the budget. Raises TooManyItems if it is exceeded.
+        """
         self.claim(count, item_bytes_min, name)
         if count > self.items_left:
             raise TooManyItems(f"{name} claims {count} items, and this message may have {self.items_left} more")
@@ -167,11 +176,11 @@ class Cursor:
         return count
 
     def items(self, count: int, read: Callable[["Cursor"], Any]) -> tuple[Any, ...]:
-        """So many items, one after the other."""
+        """Read `count` consecutive array items with `read`."""
         return tuple([read(self) for _ in range(count)])
 
     def kept(self, count: int) -> int:
-        """How many of so many numbers, which can be stepped over, are to be read."""
+        """Return how many items of an array of `count` fixed-width numbers to decode: all, except in `FirstItems`."""
         return count
 
     def int32s(self, *, flexible: bool, name: str) -> tuple[int, ...]:
@@ -179,8 +188,10 @@ class Cursor:
         return struct.unpack_from(f">{count}i", self.frame, self.take(count * INT32.size, name))
 
     def tags(self) -> Iterator[int]:
-        """The tags of a struct one by one, the cursor at the value of each and bounded by it. Who does not want a value steps
-        to `end`; code that reads it must use it up."""
+        """Yield the tag of each tagged field of a struct, with the cursor at the field's value and limited to it.
+
+        The caller must read the whole value, or skip it by setting `position` to `end`.
+        """
         end = self.end
         for _ in range(self._tag_count()):
             tag = self.unsigned_varint("tag")
@@ -193,7 +204,7 @@ class Cursor:
             self.end = end
 
     def skip_tags(self) -> None:
-        """Steps over tagged fields, none of which this version knows."""
+        """Skip all tagged fields of a struct."""
         if self.position < self.end and not self.frame[self.position]:  # nearly always there is none
             self.position += 1
             return
@@ -205,13 +216,16 @@ class Cursor:
         return self.claim(self.unsigned_varint("count of tagged fields"), 2, "tagged fields")
 
     def finish(self) -> None:
-        """Raises DecodeError if anything follows the message."""
+        """Check that all bytes up to `end` were read. Raises DecodeError if any remain."""
         if self.position != self.end:
             raise DecodeError(f"{self.end - self.position} bytes follow the message, which ends at {self.position}")
 
 
 class FirstItems(Cursor):
-    """Reads over a message that names too much, and keeps only the first items of its arrays: so that these can be refused."""
+    """A cursor for an oversized request: it keeps only the first items of the arrays, so that a response can refuse them.
+
+    `items_read` is the number of items that it may still read, whether they are kept or not.
+    """
 
     __slots__ = ("items_read",)
 
@@ -243,20 +257,21 @@ class FirstItems(Cursor):
 
 @lru_cache(maxsize=128)
 def uuid_of(raw: bytes) -> UUID:
-    """The id in these 16 bytes. Those of the same few topics come again and again, and the constructor of UUID is slow."""
+    """Return the UUID in these 16 bytes. The result is cached, because the same topic ids recur and `UUID()` is slow."""
     return UUID(bytes=raw) if any(raw) else NO_TOPIC_ID
 
 
 def _replaced(raw: Buffer) -> str:
-    """Text that is not UTF-8, with U+FFFD in place of what is not, as Kafka reads it.
+    """Decode invalid UTF-8 as Kafka does, with U+FFFD in place of the invalid bytes.
 
-    U+FFFD takes three bytes: the end is left out if the text would be too long to be written again.
+    U+FFFD takes three bytes, so the text is truncated if it would be too long to encode again.
     """
     replaced = str(raw, "utf-8", "replace").encode()
     return replaced[:TEXT_BYTES_MAX].decode("utf-8", "ignore")
 
 
 def not_null(length: int, name: str) -> int:
+    """Return the length of a field that must not be null. Raises DecodeError if it is negative, which means null."""
     if length < 0:
         raise DecodeError(f"{name} is null, which it may not be")
     return length

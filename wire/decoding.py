@@ -1,6 +1,10 @@
 """Decoders compiled from the message tables: a closure for each field, made once for each version of a message.
 
-compile_decoder(api_key, version, direction) -> decode(cursor) -> Struct
+    compile_decoder(api_key, version, direction) -> decode(cursor) -> Struct
+
+For example, a flexible struct with the fields (index int32, epoch int32, name string) becomes three steps. The first unpacks both
+integers with ">ii", the second reads the string, and the third skips the tagged fields. The defaults of the fields that only
+other versions have are then appended, so that all versions give the same class.
 """
 
 import struct
@@ -17,25 +21,26 @@ from quorumlog.wire.schema import FIXED_FORMATS, STRUCT, Direction, FieldSchema,
 
 Decode = Callable[[Cursor], Any]
 Step = Callable[[Cursor, list[Any]], None]
-"""Appends the value of one field, or those of a run of fixed width."""
+"""A function that reads one field, or several adjacent ones, and appends the values to the list."""
 
 UUID_BYTES = 16
 
 
 @cache
 def compile_decoder(api_key: int, version: int, direction: Direction) -> Callable[[Cursor], Struct]:
-    """Raises KeyError unless catalogue.known_versions has the version."""
+    """Build the function that decodes one version of a request or response. Raises KeyError for an unknown version."""
     return _Compiler(api_key, direction).struct(message_schema(api_key, version, direction), path=())
 
 
 class _Compiler:
-    """Lives while one message is compiled."""
+    """Builds the decoders for the structs and fields of one message."""
 
     def __init__(self, api_key: int, direction: Direction) -> None:
         self._api_key = api_key
         self._direction = direction
 
     def struct(self, schema: StructSchema, path: tuple[str, ...]) -> Callable[[Cursor], Struct]:
+        """Build the decoder of the struct at `path`, which is the sequence of field names from the message down to it."""
         union = all_fields(self._api_key, self._direction, path)
         present = [*schema.untagged, *schema.tagged]
         names = [field.name for field in present]
@@ -65,6 +70,7 @@ class _Compiler:
         return steps
 
     def _tagged(self, schema: StructSchema, path: tuple[str, ...]) -> Step:
+        """Build the step that reads a struct's tagged fields. Missing ones get their defaults, and unknown ones are skipped."""
         if not schema.tagged:
             return lambda cursor, values: cursor.skip_tags()
         defaults = [self._default_value(field, path) for field in schema.tagged]
@@ -96,7 +102,7 @@ class _Compiler:
         return _array(field, flexible, decode_scalar, item_bytes_min=_field_bytes_min(field.kind, flexible))
 
     def _default_value(self, field: FieldSchema, path: tuple[str, ...]) -> Any:
-        """What an absent field holds; of a struct that may not be null, a struct of defaults."""
+        """Return the value of an absent field. For a non-nullable struct, that is a struct of defaults."""
         if field.kind != STRUCT or field.is_array or field.is_nullable:
             return field.default
         inner = (*path, field.name)
@@ -106,13 +112,14 @@ class _Compiler:
 
 @cache
 def _type_of(api_key: int, direction: Direction, path: tuple[str, ...]) -> type[Struct]:
+    """Return the class for the struct at `path`, which has the fields of all versions."""
     fields = all_fields(api_key, direction, path)
     message = message_schema(api_key, known_versions(api_key)[-1], direction)
     return struct_type("_".join((message.name, *path)), [field.name for field in fields])
 
 
 def _in_order(names: list[str], new: type[Struct]) -> Callable[[list[Any]], Struct]:
-    """Makes a struct of values that come in the order of `names`."""
+    """Return a function that builds the struct from a list of values in the order of `names`."""
     wanted: tuple[str, ...] = new.__slots__
     if names == list(wanted):
         return lambda values: new(*values)
@@ -121,7 +128,7 @@ def _in_order(names: list[str], new: type[Struct]) -> Callable[[list[Any]], Stru
 
 
 def _run(fields: list[FieldSchema]) -> Step:
-    """Neighbours of fixed width are unpacked in one go."""
+    """Build a step that unpacks adjacent fixed-width fields with a single call."""
     layout = struct.Struct(">" + "".join(FIXED_FORMATS[field.kind] for field in fields))
     name = " to ".join(dict.fromkeys((fields[0].name, fields[-1].name)))
 
@@ -162,12 +169,12 @@ def _blob(field: FieldSchema, flexible: bool) -> Decode:
 
 
 def _nullable_struct(field: FieldSchema, decode_struct: Decode) -> Decode:
-    """A byte in front says whether there is one: negative is null (KIP-893)."""
+    """Build the decoder of a nullable struct, which is null if its leading byte is negative (KIP-893)."""
     return lambda cursor: None if cursor.int8(field.name) < 0 else decode_struct(cursor)
 
 
 def _array_count(cursor: Cursor, field: FieldSchema, flexible: bool, item_bytes_min: int) -> int:
-    """-1 is null, and comes only where that is allowed."""
+    """Read and check the item count of an array. Return -1 for null, if the field allows it."""
     count = cursor.length(flexible=flexible, name=field.name)
     if count < 0 and field.is_nullable:
         return count
@@ -196,12 +203,13 @@ def _fixed_items(field: FieldSchema, flexible: bool) -> Decode:
 
 
 def _bytes_min(schema: StructSchema) -> int:
-    """The least that a struct takes on the wire."""
+    """Return the minimum size of a struct on the wire."""
     tags = 1 if schema.is_flexible else 0
     return tags + sum(_least(field, schema.is_flexible) for field in schema.untagged)
 
 
 def _least(field: FieldSchema, flexible: bool) -> int:
+    """Return the minimum size of a field on the wire."""
     if field.is_array:
         return 1 if flexible else 4
     if field.items is not None:

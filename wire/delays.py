@@ -5,5 +5,5 @@ DELIVER_AFTER = "deliver-after-ms"
 DELIVER_ID = "deliver-id"
 DELIVER_CANCEL = "deliver-cancel"
 DELAYED_UNTIL = "delayed-until"  # of a delivered record
-OFFSET_ID = "@"  # followed by the offset that the producer was answered, it is an id of every delayed record
+OFFSET_ID = "@"  # every delayed record also has the id "@OFFSET", with the offset from the produce response
 ID_BYTES_MAX = 255

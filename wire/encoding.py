@@ -2,7 +2,7 @@
 
     compile_encoder(api_key, version, direction) -> encode(body, write)
 
-`write` takes each piece of bytes as it comes.
+`write` is called with each piece of the encoded bytes, in order.
 """
 
 import struct
@@ -29,12 +29,12 @@ SHORT_VARINTS = [bytes([value]) for value in range(128)]
 
 
 class EncodeError(ValueError):
-    """A body that is no such message: a bug of ours."""
+    """A body that does not fit the schema of its message. This indicates a bug in the caller."""
 
 
 @cache
 def compile_encoder(api_key: int, version: int, direction: Direction) -> Callable[[Body, Write], None]:
-    """Raises KeyError unless catalogue.known_versions has the version."""
+    """Build the function that encodes one version of a request or response. Raises KeyError for an unknown version."""
     return _Compiler(api_key, direction).struct(message_schema(api_key, version, direction), path=())
 
 
@@ -50,11 +50,12 @@ def unsigned_varint(value: int) -> bytes:
 
 
 def count(items: int, *, flexible: bool) -> bytes:
-    """The count of an array, or the length of bytes. -1 is null."""
+    """Encode the item count of an array, or the length of a byte string. -1 means null."""
     return unsigned_varint(items + 1) if flexible else INT32.pack(items)
 
 
 def text(value: str, *, flexible: bool) -> bytes:
+    """Encode a string as its length and its UTF-8 bytes. Raises EncodeError if it is too long."""
     encoded = value.encode()
     if len(encoded) > TEXT_BYTES_MAX:
         raise EncodeError(f"text of {len(encoded)} bytes, allowed are {TEXT_BYTES_MAX}")
@@ -68,14 +69,14 @@ def nullable_text(value: str | None, *, flexible: bool) -> bytes:
 
 
 def nullable_sentence(value: str | None, *, flexible: bool) -> bytes:
-    """An error message, without its end if it is too long: it may repeat a name that is as long as a text can be."""
+    """Encode a nullable error message, truncated if it is too long. It may quote a name that already has the maximum length."""
     if value is not None and len(value) * UTF_8_BYTES_MAX > TEXT_BYTES_MAX:
         value = value.encode()[:TEXT_BYTES_MAX].decode("utf-8", "ignore")
     return nullable_text(value, flexible=flexible)
 
 
 def tagged_fields(fields: Sequence[tuple[int, bytes]]) -> bytes:
-    """The tail of a flexible struct: fields by rising tag."""
+    """Encode the tagged fields that end a flexible struct. `fields` are (tag, encoded value), in ascending order of tags."""
     pieces = [unsigned_varint(len(fields))]
     for tag, value in fields:
         pieces += (unsigned_varint(tag), unsigned_varint(len(value)), value)
@@ -83,7 +84,7 @@ def tagged_fields(fields: Sequence[tuple[int, bytes]]) -> bytes:
 
 
 class _Compiler:
-    """Lives while one message is compiled."""
+    """Builds the encoders for the structs and fields of one message."""
 
     def __init__(self, api_key: int, direction: Direction) -> None:
         self._api_key = api_key
@@ -91,6 +92,7 @@ class _Compiler:
 
     def struct(self, schema: StructSchema, path: tuple[str, ...]) -> Callable[[Body, Write], None]:
         known = frozenset(field.name for field in all_fields(self._api_key, self._direction, path))
+        """Build the encoder of the struct at `path`, which is the sequence of field names from the message down to it."""
         steps = self._steps(schema, path)
 
         def encode(body: Body, write: Write) -> None:
@@ -143,7 +145,7 @@ class _Compiler:
 
 
 def _default_of(field: FieldSchema) -> Any:
-    """The value that stands for a missing field; a struct that may not be null is encoded from its own defaults."""
+    """Return the value to encode for a missing field. A non-nullable struct is encoded from its own defaults."""
     return {} if field.kind == STRUCT and not field.is_array and not field.is_nullable else field.default
 
 
@@ -154,7 +156,7 @@ def _encoded(encode: Encode, value: Any) -> bytes:
 
 
 def _run(fields: list[FieldSchema]) -> Encode:
-    """Neighbours of fixed width are packed in one go."""
+    """Build an encoder that packs adjacent fixed-width fields with a single call."""
     pack = struct.Struct(">" + "".join(FIXED_FORMATS[field.kind] for field in fields)).pack
     defaults = [(field.name, field.default) for field in fields]
     if len(fields) == 1:
@@ -221,7 +223,7 @@ def _uuid(value: UUID, write: Write) -> None:
 
 
 def _nullable_struct(encode_struct: Encode) -> Encode:
-    """A byte in front says whether there is one (KIP-893)."""
+    """Build the encoder of a nullable struct, whose leading byte says whether it is present (KIP-893)."""
 
     def encode(value: Body | None, write: Write) -> None:
         if value is None:
@@ -261,6 +263,7 @@ def _fixed_items(field: FieldSchema, flexible: bool) -> Encode:
 
 
 def _null(encoded: bytes, name: str, nullable: bool) -> bytes:
+    """Return `encoded`, the encoding of null, if the field is nullable. Raises EncodeError otherwise."""
     if not nullable:
         raise EncodeError(f"{name} may not be null in this version")
     return encoded

@@ -10,7 +10,7 @@ __all__ = ["ClusterError", "ErrorCode"]
 
 
 class ClusterError(Exception):
-    """An answer that says no: Kafka's code, and a sentence that names the thing, what was seen and what is allowed."""
+    """An expected failure for the client: Kafka's error code, and a message with what was seen and what is allowed."""
 
     def __init__(self, code: ErrorCode, message: str) -> None:
         super().__init__(message)
@@ -21,6 +21,9 @@ class ClusterError(Exception):
         return f"{self.code.name}: {self.message}"
 
     def bare(self) -> "ClusterError":
-        """This error, to be kept. Its frames, and those of its cause, would keep a request and its records in memory."""
+        """Remove the traceback and the cause from this error, and return it, so that it can be stored.
+
+        Their frames would keep a request and its records in memory.
+        """
         self.__cause__ = self.__context__ = None
         return self.with_traceback(None)

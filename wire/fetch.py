@@ -1,4 +1,4 @@
-"""The Fetch messages, v4 to v18, by hand: record bytes are put into the answer as the buffers they were read in.
+"""A dedicated codec for Fetch, v4 to v18, which puts the buffers of records into the response without copying them.
 
 v4: isolation level    v5: log start offset    v7: sessions (KIP-227)    v9: leader epoch of the partition (KIP-320)
 v11: rack, read from a follower (KIP-392)    v12: flexible, divergence by epoch (KIP-595)    v13: topic ids in place of names
@@ -56,7 +56,7 @@ class FetchPartition:
     log_start_offset: Offset = -1
     replica_directory_id: UUID = NO_TOPIC_ID
     high_watermark: Offset = UNKNOWN_HIGH_WATERMARK
-    """What a follower holds for it (KIP-1166)."""
+    """The high watermark that the fetching follower knows (KIP-1166)."""
 
 
 @dataclass(slots=True)
@@ -69,6 +69,8 @@ class FetchTopic:
 
 @dataclass(frozen=True, slots=True)
 class ForgottenTopic:
+    """The partitions of one topic that a client removes from its fetch session (KIP-227)."""
+
     name: str | None
     topic_id: UUID
     partitions: tuple[int, ...]
@@ -100,7 +102,7 @@ class AbortedTransaction:
 
 @dataclass(frozen=True, slots=True)
 class EpochEndOffset:
-    """Where the log at hand leaves the fetcher's."""
+    """The leader epoch and its end offset at which the fetcher's log diverges from the leader's (KIP-595)."""
 
     epoch: LeaderEpoch
     end_offset: Offset
@@ -114,7 +116,7 @@ class SnapshotId:
 
 @dataclass(slots=True)
 class FetchedPartition:
-    """The answer for one partition. What a version cannot say is left out."""
+    """The part of a Fetch response for one partition. Fields that a version lacks are not encoded."""
 
     partition: int
     error_code: int = 0
@@ -146,7 +148,7 @@ class FetchResponse:
     error_code: int = 0
     session_id: int = 0
     node_endpoints: tuple[NodeEndpoint, ...] = ()
-    """Where the leaders are that the partitions name."""
+    """The addresses of the leaders that the partitions name in `current_leader`."""
     encoded: Sequence[bytes] = ()
     """Further topics, from `encode_fetched_topic`."""
 
@@ -157,9 +159,10 @@ ReadTopics = Callable[[Cursor, int], Iterable[FetchTopic]]
 def decode_fetch(
     version: int, frame: Buffer, position: int = 0, *, items_max: int = ITEMS_MAX, read_without_session: ReadTopics | None = None
 ) -> FetchRequest:
-    """The request whose body begins at `position`; what follows it is ignored, as Kafka does.
+    """Decode the Fetch request whose body begins at `position`. As in Kafka, bytes after it are ignored.
 
-    Raises DecodeError, and TooManyItems if it names more than `items_max` topics and partitions together.
+    `read_without_session` replaces `read_topics` for a request that has no fetch session. Raises DecodeError, and TooManyItems if
+    the request names more than `items_max` topics and partitions together.
     """
     assert version in VERSIONS, version
     cursor = Cursor(frame, position, items_max=items_max)
@@ -171,7 +174,7 @@ def decode_fetch(
 
 
 def encode_fetch_response(version: int, response: FetchResponse) -> list[Buffer]:
-    """The body as a scatter list: our bytes and the record buffers in turn. Nothing of the records is copied."""
+    """Encode the body of a Fetch response as a list of buffers for a gathering write. The records are not copied."""
     assert version in VERSIONS, version
     writer = _ResponseWriter(version)
     writer.response(response)
@@ -246,13 +249,14 @@ def read_topic(cursor: Cursor, version: int) -> FetchTopic:
 
 
 def read_topic_key(cursor: Cursor, version: int) -> tuple[str | None, UUID]:
+    """Read a topic's name or, from v13 on, its id. Return (name, id), with None or NO_TOPIC_ID for the absent one."""
     if version >= TOPIC_IDS_FROM:
         return None, cursor.uuid("topic_id")
     return cursor.required_text(flexible=version >= FLEXIBLE_FROM, name="topic name"), NO_TOPIC_ID
 
 
 def partition_size(version: int) -> int:
-    """The bytes of a requested partition that has no tagged fields."""
+    """Return the size in bytes of one partition in a Fetch request, if it has no tagged fields."""
     if version >= FLEXIBLE_FROM:
         return PARTITION_V12.size + 1
     return (PARTITION_V9 if version >= 9 else PARTITION_V5 if version >= 5 else PARTITION_V4).size
@@ -300,7 +304,7 @@ def _forgotten_topic(cursor: Cursor, version: int) -> ForgottenTopic:
 
 
 class _ResponseWriter:
-    """Lives while one answer is encoded: collects our own bytes and sets record buffers between them."""
+    """Encodes one Fetch response as a list of buffers, in which encoded fields alternate with the uncopied records."""
 
     def __init__(self, version: int) -> None:
         self._version = version
@@ -369,12 +373,14 @@ class _ResponseWriter:
             self._buffers += records
 
     def _flush(self) -> None:
+        """Join the fields that were encoded since the last records into one buffer."""
         if self._pieces:
             self._buffers.append(b"".join(self._pieces))
             self._pieces = []
 
 
 def _partition_tail(fetched: FetchedPartition) -> bytes:
+    """Encode the tagged fields of a partition in a response."""
     fields: list[tuple[int, bytes]] = []
     if (diverging := fetched.diverging_epoch) is not None:
         fields.append((0, EPOCH_END.pack(diverging.epoch, diverging.end_offset) + NO_TAGS))

@@ -6,7 +6,7 @@ from .reports import Report
 
 
 class FlushState(TypedDict):
-    """Partitions are named TOPIC-NUMBER."""
+    """The progress of one node's flush of its partitions to the bucket. Partitions are named TOPIC-NUMBER."""
 
     topics: dict[str, int]  # all tiered and compacted ones, with the number of their partitions
     other_topics: list[str]  # the bucket never gets their records

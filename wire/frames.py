@@ -14,30 +14,33 @@ HTTP_METHODS = (b"GET ", b"POST", b"PUT ", b"HEAD", b"OPTI", b"PRI ")
 
 
 class FrameError(ValueError):
-    """A frame size that no client may send. The stream cannot be read any further: close the connection."""
+    """A frame size that is negative or too large. The rest of the stream cannot be read, so the connection must be closed."""
 
 
 class FrameReader:
-    """Splits one connection's bytes into frames. Belongs to the connection, and holds at most one unfinished frame.
+    """Splits the bytes of one connection into frames. It holds at most one unfinished frame.
 
-    A frame that lies in one piece is a view of the bytes received (which are immutable, so it stays what it is). A frame that
-    comes in pieces is collected in a buffer of its own, which grows with what has come and never with what the size claims, and
-    which is handed over with the frame.
+    A frame that arrives in one piece is returned as a view of the received, immutable bytes. A frame that arrives in several
+    pieces is collected in its own buffer, which is handed over with the frame. That buffer grows with the received bytes, never
+    with the size that the frame announces.
     """
 
     def __init__(self, max_bytes: int) -> None:
-        """`max_bytes` bounds a frame, its size field not counted. It can be changed for the frames to come."""
+        """Create a reader for frames of up to `max_bytes`, without the size field. The limit can be changed between frames."""
         self.max_bytes = max_bytes
         self._unfinished = bytearray()  # size field included
         self._wanted = SIZE.size  # bytes that _unfinished needs before the next check of it
 
     @property
     def unfinished_bytes(self) -> int:
-        """What is held of the frame that is still coming."""
+        """The number of buffered bytes of the frame that is still incomplete."""
         return len(self._unfinished)
 
     def receive(self, data: bytes) -> list[memoryview]:
-        """The frames that are complete with `data`, read-only. Raises FrameError on a negative or too large size."""
+        """Consume received bytes, and return the frames that they complete, as read-only views.
+
+        Raises FrameError if a size is negative or too large.
+        """
         view = memoryview(data)
         frames: list[memoryview] = []
         position = self._continue_unfinished(view, frames) if self._unfinished else 0
@@ -53,7 +56,7 @@ class FrameReader:
         return frames
 
     def _continue_unfinished(self, view: memoryview, frames: list[memoryview]) -> int:
-        """Gives the unfinished frame what it lacks; returns how much of `view` that took."""
+        """Append the missing bytes from `view` to the unfinished frame, and return how many were consumed."""
         position = 0
         while self._unfinished and position < len(view):
             lacking = self._wanted - len(self._unfinished)
@@ -64,6 +67,7 @@ class FrameReader:
         return position
 
     def _check_unfinished(self, frames: list[memoryview]) -> None:
+        """Read the unfinished frame's size once that field is complete, and move the frame to `frames` once it is complete."""
         if self._wanted == SIZE.size:
             self._wanted += self._frame_size(self._unfinished, 0)
         if len(self._unfinished) == self._wanted:
@@ -72,6 +76,7 @@ class FrameReader:
             self._wanted = SIZE.size
 
     def _keep(self, rest: memoryview) -> None:
+        """Buffer the start of a frame whose remaining bytes have not arrived."""
         self._unfinished += rest
         if len(rest) >= SIZE.size:
             self._wanted = SIZE.size + self._frame_size(rest, 0)
@@ -85,19 +90,19 @@ class FrameReader:
 
 
 def _foreign(start: bytes) -> str | None:
-    """Which other protocol begins in this way. Its first bytes would be the size of an enormous frame."""
+    """Return an error message if a frame's size field is really the start of TLS or HTTP, otherwise None."""
     if start.startswith(TLS_HANDSHAKE):
         return "it uses TLS, and this listener does not"
     return "it is no Kafka client: it uses HTTP" if start in HTTP_METHODS else None
 
 
 def framed(parts: Sequence[Buffer]) -> list[Buffer]:
-    """The parts of one frame, with the size in front. Nothing is copied: hand the list to a gathering write."""
+    """Prepend the size field to the parts of one frame. Nothing is copied: pass the list to a gathering write."""
     return [SIZE.pack(sum(map(len, parts))), *parts]
 
 
 def divided(parts: Sequence[Buffer], bytes_max: int) -> Iterator[list[Buffer]]:
-    """The same bytes in pieces of limited size. Nothing is copied."""
+    """Split the buffers into consecutive lists of views, each with at most `bytes_max` bytes. Nothing is copied."""
     piece: list[Buffer] = []
     room = bytes_max
     for part in parts:

@@ -1,10 +1,10 @@
-"""What stands before each message: API key, version and correlation id.
+"""The headers of requests and responses: API key, version and correlation id.
 
 request header   v1  api key int16, version int16, correlation id int32, client id nullable string (int16 length, always)
                  v2  the same, then tagged fields: with every flexible version
 response header  v0  correlation id int32
                  v1  the same, then tagged fields: with every flexible version but those of ApiVersions, whose client does
-                     not know yet what the broker speaks (KIP-511)
+                     not know yet which versions the broker supports (KIP-511)
 """
 
 import struct
@@ -30,10 +30,9 @@ class RequestHeader(NamedTuple):
 
 
 def read_request_header(frame: Buffer) -> tuple[RequestHeader, int]:
-    """The header, and where the body begins. Raises DecodeError.
+    """Parse the header of a request, and return it with the position of the body. Raises DecodeError.
 
-    Of an API or version that we do not know the header is read all the same, so that it can be answered; only then the position
-    says nothing.
+    The header of an unknown API or version is parsed too, so that the request can be answered. The position is then meaningless.
     """
     cursor = Cursor(frame)
     api_key, api_version, correlation_id = cursor.unpack(REQUEST_START, "request header")
@@ -52,12 +51,12 @@ def encode_request_header(header: RequestHeader) -> bytes:
 
 
 def encode_response_header(api_key: int, api_version: int, correlation_id: int) -> bytes:
-    """A version of ours that we do not know gets the header of v0: only ApiVersions answers one at all."""
+    """Encode the header of a response. An unknown version gets a v0 header; only ApiVersions responds to such a request."""
     return CORRELATION_ID.pack(correlation_id) + (NO_TAGS if _has_response_tags(api_key, api_version) else b"")
 
 
 def read_response_header(frame: Buffer, api_key: int, api_version: int) -> tuple[int, int]:
-    """The correlation id, and where the body begins. Raises DecodeError."""
+    """Parse the header of a response, and return the correlation id and the position of the body. Raises DecodeError."""
     cursor = Cursor(frame)
     correlation_id = cursor.int32("correlation id")
     if _has_response_tags(api_key, api_version):

@@ -1,4 +1,4 @@
-"""The types of identity and position that every floor shares. The numbers are plain integers; the names are for readers."""
+"""The types of ids, epochs and offsets that all packages share. The numbers are plain integers; the names are for readers."""
 
 from typing import NamedTuple
 from uuid import UUID

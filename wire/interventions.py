@@ -17,9 +17,11 @@ _REPLAYER = re.compile(r"quorumlog\.operator\.replay\.([1-9][0-9]{0,8})")
 
 
 def replayer(number: int) -> str:
+    """Return the reserved member id with which an operator requests the `number`th replay of records."""
     return f"{OPERATOR}.replay.{number}"
 
 
 def replay_number(member_id: str) -> int | None:
     found = _REPLAYER.fullmatch(member_id)
+    """Return the replay number in a member id that `replayer` made, or None for any other member id."""
     return None if found is None else int(found[1])

@@ -1,4 +1,4 @@
-"""Where a client should go instead: what Produce and Fetch answer along with NOT_LEADER_OR_FOLLOWER (KIP-951)."""
+"""The hints at the new leader that Produce and Fetch responses carry with NOT_LEADER_OR_FOLLOWER (KIP-951)."""
 
 import struct
 from collections.abc import Sequence
@@ -25,7 +25,7 @@ class CurrentLeader:
 
 @dataclass(frozen=True, slots=True)
 class NodeEndpoint:
-    """How to reach a node that a CurrentLeader names."""
+    """The address of a node that a `CurrentLeader` names."""
 
     node_id: NodeId
     host: str

@@ -2,6 +2,14 @@
 
 A mirror gives a topic another id and other leader epochs. A restore keeps the id, and gives the offsets of lost records to new
 ones. Each adds a *fork*, from which a reader learns how much of what it has read is still in the log.
+
+For example, topic A is mirrored to B, which is promoted at offset 100. B is mirrored to C, which is promoted at offset 150:
+
+    offsets of C        0 ... 99 | 100 ... 149 | 150 ...
+    first written to    A        | B           | C
+
+C has two forks: (A, end 100) and (B, end 150). `origin` returns B for offset 120. For a position that a reader stored in A,
+`inherited` returns the end 100: what the reader got from A at later offsets is not in C.
 """
 
 from collections.abc import Sequence
@@ -17,7 +25,10 @@ STILL_COPIED = -1  # as an end: a mirror still copies the partition
 
 @dataclass(frozen=True, slots=True)
 class Fork:
-    """Where a topic has parted from an ancestor. The tuples have one item for each partition that it had then."""
+    """The offsets at which a topic diverged from an ancestor, through a promotion or a restore.
+
+    The tuples have one item for each partition that the topic had then.
+    """
 
     topic_id: UUID  # of the ancestor
     is_restore: bool  # if so, the topic kept the id, and the ancestor's leader epochs are those below `epochs`
@@ -25,21 +36,26 @@ class Fork:
     epochs: tuple[LeaderEpoch, ...]  # none of these records has a greater leader epoch in the descendant
 
     def end(self, partition: int) -> Offset:
+        """Return the offset below which the partition's records are the ancestor's; 0 for a partition that was added later."""
         return self.ends[partition] if partition < len(self.ends) else 0
 
     def epoch(self, partition: int) -> LeaderEpoch:
+        """Return the upper bound on the leader epochs of the partition's inherited records; -1 for a partition added later."""
         return self.epochs[partition] if partition < len(self.epochs) else -1
 
 
 class Inherited(NamedTuple):
-    """The part of an ancestor's partition that a topic has."""
+    """The prefix of an ancestor's partition that a topic has inherited."""
 
     end: Offset  # or STILL_COPIED
     leader_epoch: LeaderEpoch  # -1, or one for OffsetForLeaderEpoch, which shows whether that part was truncated since
 
 
 def inherited(forks: Sequence[Fork], partition: int, topic_id: UUID, leader_epoch: LeaderEpoch) -> Inherited | None:
-    """For a position with this topic id and leader epoch. None if it is not in an ancestor. `forks` are oldest first."""
+    """Return how much the topic has inherited from the ancestor in which a reader's position was stored.
+
+    `topic_id` and `leader_epoch` are those of the position. Return None if it is not in an ancestor. `forks` are oldest first.
+    """
     for at, fork in enumerate(forks):
         if fork.topic_id == topic_id and (not fork.is_restore or 0 <= leader_epoch < fork.epoch(partition)):
             ends = [one.end(partition) for one in forks[at:] if one.end(partition) != STILL_COPIED]
@@ -48,7 +64,7 @@ def inherited(forks: Sequence[Fork], partition: int, topic_id: UUID, leader_epoc
 
 
 def origin(forks: Sequence[Fork], own_id: UUID, partition: int, offset: Offset) -> UUID:
-    """The id of the topic to which the record at this offset was first written."""
+    """Return the id of the topic, this one or an ancestor, to which the record at this offset was first written."""
     for fork in reversed(forks):
         if STILL_COPIED < fork.end(partition) <= offset:
             break
@@ -57,7 +73,7 @@ def origin(forks: Sequence[Fork], own_id: UUID, partition: int, offset: Offset) 
 
 
 def forked(forks: Sequence[Fork], fork: Fork, own_id: UUID) -> tuple[Fork, ...]:
-    """The lineage of the topic `own_id`, whose newest ancestor has the lineage `forks`.
+    """Return the lineage of the topic `own_id`: `forks`, which is the lineage of its newest ancestor, followed by `fork`.
 
     A topic that returns to its first cluster would be its own ancestor. It was a prefix of its source, so that fork is dropped.
     """
@@ -66,6 +82,7 @@ def forked(forks: Sequence[Fork], fork: Fork, own_id: UUID) -> tuple[Fork, ...]:
 
 
 def with_end(fork: Fork, partition: int, end: Offset, leader_epoch: LeaderEpoch) -> Fork:
+    """Return a copy of the fork with a new end offset and leader epoch for one partition."""
     ends, epochs = list(fork.ends), list(fork.epochs)
     ends[partition], epochs[partition] = end, leader_epoch
     return replace(fork, ends=tuple(ends), epochs=tuple(epochs))

@@ -6,8 +6,10 @@ from typing import TYPE_CHECKING, Any
 
 
 class Struct:
-    """Frozen fields by name. It has the fields of every version of its message, so that a handler is written once: those that
-    the version at hand lacks hold their default. Arrays are tuples, points and spans of time are ms.
+    """A decoded Kafka message, or a struct inside one, with immutable named fields.
+
+    It has the fields of every version of its message, so that one handler serves all versions. Fields that the decoded version
+    lacks hold their defaults. Arrays are tuples; times and durations are milliseconds.
     """
 
     __slots__ = ()
@@ -17,7 +19,7 @@ class Struct:
         def __init__(self, *values: Any) -> None: ...
 
     def __getattr__(self, name: str) -> Any:
-        """Reached for a name that no version has; declared so that type checkers let the others pass."""
+        """Raise AttributeError for a field that no version has. Declaring this makes type checkers accept the real fields."""
         raise AttributeError(f"{type(self).__name__} has no field {name!r}")
 
     def __eq__(self, other: object) -> bool:
@@ -35,13 +37,16 @@ class Struct:
         return tuple(getattr(self, name) for name in names)
 
     def as_dict(self) -> dict[str, Any]:
-        """The fields, nested structs included, as the encoder takes them."""
+        """Return the fields as nested dictionaries and lists, the form that the encoder takes."""
         names: tuple[str, ...] = self.__slots__
         return {name: _plain(getattr(self, name)) for name in names}
 
 
 def struct_type(name: str, fields: Iterable[str]) -> type[Struct]:
-    """A class of structs with these fields, in this order. It inherits what it can: compiling methods slows each command."""
+    """Create a subclass of `Struct` with these fields, in this order.
+
+    It inherits as many methods as possible, because generating them would slow down each command.
+    """
     own = {"__doc__": name}
     return dataclasses.make_dataclass(name, fields, bases=(Struct,), namespace=own, frozen=True, slots=True, repr=False, eq=False)
 

@@ -33,7 +33,7 @@ PackedPartition = tuple[bytes, bytes]  # the topic, and the fields of the partit
 
 @dataclass(slots=True)
 class PackedTopics:
-    """The topics of one request. Iterating decodes them."""
+    """The topics of one Fetch request, kept as undecoded bytes. Iterating decodes them."""
 
     version: int
     runs: list[bytes]
@@ -43,21 +43,27 @@ class PackedTopics:
         return (read_topic(Cursor(run), self.version) for run in self.runs)
 
     def partitions_in(self, run: bytes) -> list[PackedPartition]:
+        """Split one of the `runs` into its partitions, each as the undecoded bytes of the topic and of the partition's fields."""
         topic_end, first, count = _start_of_run(run, 0, self.version)
         topic, size = run[:topic_end], partition_size(self.version)
         return [(topic, run[at : at + size]) for at in range(first, first + count * size, size)]
 
     def unpack(self, packed: PackedPartition) -> tuple[str | None, UUID, FetchPartition]:
+        """Decode one item of `partitions_in` into the topic's name, the topic's id and the partition."""
         cursor = Cursor(packed[0] + packed[1])
         return *read_topic_key(cursor, self.version), read_partition(cursor, self.version)
 
 
 def decode_packed_fetch(version: int, frame: Buffer, position: int = 0, *, items_max: int = ITEMS_MAX) -> FetchRequest:
-    """As `decode_fetch`. The topics of an ordinary request without a session are `PackedTopics`."""
+    """Decode a Fetch request like `decode_fetch`, but keep its topics as bytes (`PackedTopics`) if possible.
+
+    That needs a request without a fetch session, whose topics and partitions have no tagged fields.
+    """
     return decode_fetch(version, frame, position, items_max=items_max, read_without_session=_packed_if_ordinary)
 
 
 def _packed_if_ordinary(cursor: Cursor, version: int) -> PackedTopics | tuple[FetchTopic, ...]:
+    """Read the topics of a request as `PackedTopics`, or decode them if they cannot be packed."""
     try:
         topics, size = _packed(bytes(cursor.frame[cursor.position : cursor.position + BYTES_MAX]), version)
     except (DecodeError, IndexError):
@@ -68,7 +74,10 @@ def _packed_if_ordinary(cursor: Cursor, version: int) -> PackedTopics | tuple[Fe
 
 
 def _packed(data: bytes, version: int) -> tuple[PackedTopics, int]:
-    """The topics with which `data` begins, and their size. Raises DecodeError or IndexError if they cannot be packed."""
+    """Split the array of topics at the start of `data` into runs, and return them with the array's size in bytes.
+
+    Raises DecodeError or IndexError if the topics cannot be packed.
+    """
     cursor, is_flexible, size = Cursor(data), version >= FLEXIBLE_FROM, partition_size(version)
     run_count = cursor.count(flexible=is_flexible, item_bytes_min=size, name="topics")
     runs, start, total = [], cursor.position, 0
@@ -85,7 +94,7 @@ def _packed(data: bytes, version: int) -> tuple[PackedTopics, int]:
 
 
 def _start_of_run(data: bytes, start: int, version: int) -> tuple[int, int, int]:
-    """Where the name or id of the topic ends, where the partitions begin, and their number."""
+    """Parse the head of a run, and return (end of the topic's name or id, start of the partitions, number of partitions)."""
     if version >= TOPIC_IDS_FROM and (length := data[start + ID_BYTES]) < 0x80:  # a varint of one byte
         return start + ID_BYTES, start + ID_BYTES + 1, length - 1
     cursor = Cursor(data, start)

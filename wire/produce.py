@@ -1,4 +1,4 @@
-"""The Produce messages, v3 to v13, by hand: records are never copied, they are views of the frame.
+"""A dedicated codec for Produce, v3 to v13. Records are never copied: they are views of the frame.
 
 v3: record batches, transactions    v5: log start offset in the answer    v8: errors of single records
 v9: flexible    v10: the new leader in the answer (KIP-951)    v13: topic ids in place of names
@@ -25,7 +25,7 @@ VERSIONS = range(3, 14)
 FLEXIBLE_FROM = 9
 LEADER_HINTS_FROM = 10
 TOPIC_IDS_FROM = 13
-PARTITIONS_AT_ONCE_MAX = 2_000  # topics counted in
+PARTITIONS_AT_ONCE_MAX = 2_000  # topics count too
 
 ACKS_AND_TIMEOUT = struct.Struct(">hi")
 PRODUCED_V3 = struct.Struct(">ihqq")
@@ -64,13 +64,13 @@ class RecordError:
 
 @dataclass(slots=True)
 class ProducedPartition:
-    """The answer for one partition. What a version cannot say is left out."""
+    """The part of a Produce response for one partition. Fields that a version lacks are not encoded."""
 
     index: int
     error_code: int = 0
     base_offset: Offset = -1
     log_append_time_ms: int = -1
-    """-1 unless the topic's timestamps are those of the append."""
+    """-1 unless the topic uses LogAppendTime."""
     log_start_offset: Offset = -1
     record_errors: tuple[RecordError, ...] = ()
     error_message: str | None = None
@@ -89,11 +89,14 @@ class ProduceResponse:
     topics: tuple[ProducedTopic, ...]
     throttle_time_ms: int = 0
     node_endpoints: tuple[NodeEndpoint, ...] = ()
-    """Where the leaders are that the partitions name."""
+    """The addresses of the leaders that the partitions name in `current_leader`."""
 
 
 def decode_produce(version: int, frame: Buffer, position: int = 0, *, items_max: int = PARTITIONS_AT_ONCE_MAX) -> ProduceRequest:
-    """The request whose body begins at `position`; what follows it is ignored, as Kafka does. Raises DecodeError."""
+    """Decode the Produce request whose body begins at `position`. As in Kafka, bytes after it are ignored.
+
+    Raises DecodeError.
+    """
     assert version in VERSIONS, version
     cursor = Cursor(frame, position, items_max=items_max)
     try:
@@ -154,6 +157,7 @@ def _partition(cursor: Cursor, flexible: bool) -> ProducePartition:
 
 
 def _topic_key(topic: ProducedTopic, version: int) -> bytes:
+    """Encode a topic's name or, from v13 on, its id."""
     if version >= TOPIC_IDS_FROM:
         return topic.topic_id.bytes
     assert topic.name is not None, topic

@@ -13,7 +13,7 @@ SHOWN_MAX = 200
 
 
 def compiled(regex: str, source: str, code: ErrorCode = ErrorCode.invalid_regular_expression) -> re2._Regexp:
-    """The expression, to be used with `fullmatch`: it captures no groups. `source` is the field or the setting that contains it.
+    """Compile a regular expression with RE2, for `fullmatch`: it captures no groups. `source` names its field or setting.
 
     Raises ClusterError with `code` if RE2 does not accept the expression, or if it is too large.
     """

@@ -19,12 +19,17 @@ T = TypeVar("T")
 
 
 class Report(NamedTuple, Generic[T]):
+    """The name of a report that a node returns through DescribeConfigs. `T` is the type of its JSON value."""
+
     name: str
     argument: str = ""  # a pattern for the text that follows the name in a request; its group is the argument
 
 
 def text_in(values: Mapping[str, str | None], name: str) -> str | None:
-    """The JSON of an object, from the settings in a response. A large one comes in the pieces NAME.part.0, NAME.part.1, ..."""
+    """Return the JSON text of the report `name` from the settings in a response, or None if it is absent.
+
+    A large report comes in the pieces NAME.part.0, NAME.part.1 and so on, which are joined.
+    """
     return "".join(takewhile(bool, (values.get(f"{name}.part.{number}") or "" for number in count()))) or values.get(name)
 
 
@@ -33,7 +38,7 @@ def text_in(values: Mapping[str, str | None], name: str) -> str | None:
 
 @dataclass(frozen=True, slots=True)
 class Compaction:
-    """The state of one replica. `last_run_ms` is -1 if it was never compacted."""
+    """The compaction state of one replica. `last_run_ms` is -1 if it was never compacted."""
 
     partition: int
     node: int
@@ -44,7 +49,10 @@ class Compaction:
 
 @dataclass(frozen=True, slots=True)
 class Verification:
-    """The state of one replica. A damaged one fetches its records again, unless it `is_irreplaceable`."""
+    """The progress and result of checking one replica's log for damage.
+
+    A damaged replica fetches its records again, unless it `is_irreplaceable`.
+    """
 
     partition: int
     node: int
@@ -64,7 +72,10 @@ class Verification:
 
 @dataclass(frozen=True, slots=True)
 class BucketCheck:
-    """The check of one partition's objects by its leader. `loss` names the records that it could not upload again."""
+    """The progress and result of a leader's check of one partition's objects in the bucket.
+
+    `loss` names the records that the leader could not upload again.
+    """
 
     partition: int
     node: int
@@ -81,7 +92,10 @@ class BucketCheck:
 
 @dataclass(frozen=True, slots=True)
 class Tier:
-    """One partition on its leader. The lag is what waits for the upload; `lag_ms` is the age of the oldest of it."""
+    """The tiered storage state of one partition, as its leader sees it.
+
+    The lag is the data that waits for its upload; `lag_ms` is the age of the oldest part of it.
+    """
 
     partition: int
     local_start_offset: int
@@ -94,19 +108,21 @@ class Tier:
 
     @property
     def total_bytes(self) -> int:
-        """Each offset counts once."""
+        """The size of the partition: the uploaded bytes and those that wait for their upload. Each offset counts once."""
         return self.remote_bytes + self.lag_bytes
 
 
 @dataclass(frozen=True, slots=True)
 class ReplicaTier(Tier):
+    """The tiered storage state of one replica, which can be a leader or a follower."""
+
     is_leader: bool
     start_offset: int
 
 
 @dataclass(frozen=True, slots=True)
 class Waiting:
-    """The delayed records of one partition. `now_ms` is the time of its leader."""
+    """The number and size of the delayed records that wait in one partition. `now_ms` is the time on its leader."""
 
     partition: int
     waiting: int
@@ -133,7 +149,10 @@ def lineage_report(topic_id: UUID, forks: Sequence[Fork]) -> Lineage:
 
 
 def forks_in(report: Lineage) -> tuple[Fork, ...]:
-    """Raises ValueError. A mirror stores what its source reports, so the numbers must fit into a record."""
+    """Parse and validate the forks in a lineage report. Raises ValueError.
+
+    A mirror stores what its source reports, so the numbers must fit into a metadata record.
+    """
     forks = msgspec.convert(report["forks"], tuple[Fork, ...])
     if not all(
         0 <= 1 + number < 1 << bits for one in forks for some, bits in ((one.ends, 63), (one.epochs, 31)) for number in some
@@ -156,13 +175,15 @@ WAITING_RECORDS = Report[list[WaitingRecord]]("quorumlog.delay.waiting", ":(.*)"
 
 
 class Store(TypedDict):
+    """The state of a node's access to the object store, with its upload lag and the size of its cache."""
+
     state: str  # off, starting, ok, failing or refused
     error: str | None
     failing_ms: int
     lag_bytes: int
     lag_ms: int
     cache_bytes: int
-    losses: NotRequired[list[str]]  # retained records that have no sound copy. Without another error, the first is the `error`
+    losses: NotRequired[list[str]]  # retained records that have no valid copy. Without another error, the first is the `error`
 
 
 class Http(TypedDict):
@@ -196,7 +217,10 @@ EVENTS = Report[dict[str, Any]]("quorumlog.events", r"(?:\.(\d{1,18}))?")  # nod
 
 @dataclass(frozen=True, slots=True)
 class Copy:
-    """One mirrored partition. `source_end` and `lag_records` are -1 until its leader has reached the source."""
+    """The progress of a mirror in one partition.
+
+    `source_end` and `lag_records` are -1 until its leader has reached the source.
+    """
 
     topic: str
     partition: int
@@ -208,7 +232,7 @@ class Copy:
     lag_ms: int
     checked_ms_ago: int | None
     open_transactions: int
-    complete_ms_ago: int | None = None  # it has all that the source had then
+    complete_ms_ago: int | None = None  # the copy has every record that the source had at that time
 
     @property
     def place(self) -> TopicPartition:
@@ -217,6 +241,8 @@ class Copy:
 
 @dataclass(frozen=True, slots=True)
 class MirrorState:
+    """The state of one mirror, as one node reports it."""
+
     topics: dict[str, int]  # with the number of their partitions that are still mirrored
     synced_ms_ago: int | None
     problems: Sequence[str]
@@ -227,7 +253,7 @@ class MirrorState:
 
 @dataclass(frozen=True, slots=True)
 class Verified:
-    """How far the records of one partition have been compared with the source's."""
+    """The progress of comparing one mirrored partition's records with those of the source."""
 
     topic: str
     partition: int
@@ -260,7 +286,7 @@ MIRROR_VERIFICATION = Report[list[Verified]]("quorumlog.mirror.verification", r"
 verification for as long as it is requested.
 """
 MIRROR_TRANSACTIONS = Report[list[TransactionPart]]("quorumlog.mirror.transactions", r":(\d{1,18})")
-"""Those that are open, and those whose commits were copied in the last so many milliseconds."""
+"""The open transactions, and those whose commits were copied recently. The argument says how recently, in milliseconds."""
 
 
 # --- of a tenant
@@ -268,7 +294,7 @@ MIRROR_TRANSACTIONS = Report[list[TransactionPart]]("quorumlog.mirror.transactio
 
 @dataclass(frozen=True, slots=True)
 class Usage:
-    """In the whole cluster, about a second ago."""
+    """The topics, partitions and stored bytes of one tenant in the whole cluster, as of about a second ago."""
 
     topics: int = 0
     partitions: int = 0
@@ -283,11 +309,14 @@ TENANT_NAMES = Report[list[dict[str, str]]]("quorumlog.tenants")  # of the tenan
 
 
 class GroupLag(TypedDict):
-    """The records that a consumer would get, as in the metrics. A large topic takes several items."""
+    """The lag of a group in one topic: for each partition, the number of records that a consumer would still get.
+
+    The metrics count in the same way. A large topic takes several items.
+    """
 
     group: str
     topic: str
-    records: list[tuple[int, int]]  # with the number of the partition first, if its leader responds
+    records: list[tuple[int, int]]  # (partition, lag), for each partition whose leader responds
 
 
 LAGS = Report[list[GroupLag]]("quorumlog.group.lags")  # also of a broker, for the groups that it coordinates
@@ -297,12 +326,16 @@ LAGS = Report[list[GroupLag]]("quorumlog.group.lags")  # also of a broker, for t
 
 
 class Lock(TypedDict):
+    """A record that a member of a share group has locked, and the age of the lock."""
+
     age_ms: int
     offset: int
     member_id: str
 
 
 class BlockingKey(TypedDict):
+    """A key whose unfinished record holds back later records, in a share group that delivers each key in order."""
+
     key_base64: str | None  # None without the permission to read the topic
     offset: int
     waiting: int
@@ -311,7 +344,11 @@ class BlockingKey(TypedDict):
 
 
 class Deliveries(TypedDict):
-    """One partition. The first optional fields need a stored position, and the others a response of the leader."""
+    """The state of a share group's deliveries in one partition.
+
+    The optional fields up to `backlogs` are present if the group has a stored position there, and the others if the partition's
+    leader has responded.
+    """
 
     topic: str
     partition: int
@@ -336,12 +373,15 @@ class Deliveries(TypedDict):
 
 @dataclass(frozen=True, slots=True)
 class Loss:
-    """Offsets that were deleted before a group finished them, since its last reset. `now_ms` is the coordinator's time."""
+    """The number of offsets in a topic that were deleted before a share group finished them, since the group's last reset.
+
+    `now_ms` is the time on the coordinator.
+    """
 
     group: str
     topic: str
     offsets: int
-    noticed_ms: int  # the last of them
+    noticed_ms: int  # when the latest loss was noticed
     now_ms: int
 
     @property
@@ -350,7 +390,7 @@ class Loss:
 
 
 class BusyWorkers(TypedDict):
-    """The workers of queues that have a job from one node."""
+    """The number of queue workers that currently hold a job from one node."""
 
     total: int
     moved: int  # those whose job's partition has another leader by now

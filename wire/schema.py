@@ -1,4 +1,4 @@
-"""The format of each message: kio's tables (generated from Apache Kafka's protocol definition), in our own words.
+"""The format of each message: kio's tables (generated from Apache Kafka's protocol definition), in our own types.
 
 kio's decoder is not used: it is native, and aborts the process on a hostile length. Its classes take 1.6 s to import, so
 `make proto` writes what they say to `messages.txt`, one line for each version of a message:
@@ -53,7 +53,7 @@ class FieldSchema(NamedTuple):
     is_nullable: bool
     tag: int | None
     default: Any
-    """What stands for the field where it is missing. Of a struct: None if it may be null, else unused."""
+    """The value of the field if it is missing. For a struct it is None, which is used only if the struct is nullable."""
     items: "StructSchema | None"
     """The fields, if the kind is STRUCT."""
 
@@ -69,32 +69,32 @@ class StructSchema(NamedTuple):
 
     @property
     def tagged(self) -> tuple[FieldSchema, ...]:
-        """In the order in which they are written."""
+        """The tagged fields in ascending order of their tags, which is their order on the wire."""
         return tuple(sorted((field for field in self.fields if field.tag is not None), key=lambda field: field.tag or 0))
 
 
 @cache
 def message_schema(api_key: int, version: int, direction: Direction) -> StructSchema:
-    """One version of a message. Raises KeyError unless catalogue.known_versions has it."""
+    """Return the schema of one version of a request or response. Raises KeyError for an unknown version."""
     if version not in known_versions(api_key):
         raise KeyError(f"API {api_key} has no version {version}")
     return _struct_schema(*json.loads(_table()[message_title(api_key, version, direction)]))
 
 
 def message_title(api_key: int, version: int, direction: Direction) -> str:
-    """Such as "metadata v12 request"."""
+    """Return the name of one version of a message, such as "metadata v12 request"."""
     return f"{api_name(api_key)} v{version} {direction.value}"
 
 
 @cache
 def is_flexible(api_key: int, api_version: int) -> bool:
-    """Whether compact lengths and tagged fields are used (KIP-482). Raises KeyError unless the version is known."""
+    """Return whether this version uses compact lengths and tagged fields (KIP-482). Raises KeyError if it is unknown."""
     return message_schema(api_key, api_version, Direction.REQUEST).is_flexible
 
 
 @cache
 def all_fields(api_key: int, direction: Direction, path: tuple[str, ...] = ()) -> tuple[FieldSchema, ...]:
-    """The fields that a struct has in any version, those of the latest first, each as the latest version that has it says.
+    """Return the fields that a struct has in any version, the latest version's first, each with its latest definition.
 
     `path` leads to the struct: () is the message, ("topics", "partitions") a partition.
     """
@@ -107,7 +107,7 @@ def all_fields(api_key: int, direction: Direction, path: tuple[str, ...] = ()) -
 
 
 def _follow(struct: StructSchema, path: tuple[str, ...]) -> Iterator[StructSchema]:
-    """The struct at the end of the path; nothing if this version has no such path."""
+    """Yield the nested struct to which the field names in `path` lead, or nothing if this version lacks it."""
     if not path:
         yield struct
     for field in struct.fields:
@@ -117,7 +117,7 @@ def _follow(struct: StructSchema, path: tuple[str, ...]) -> Iterator[StructSchem
 
 @cache
 def _table() -> dict[str, str]:
-    """The JSON of each message, by its title. Only those that are used are parsed."""
+    """Load the JSON text of each message's schema, by title. A text is parsed only when its message is used."""
     _head, *lines = TABLE.read_text(encoding="ascii").splitlines()
     return dict(line.split("\t") for line in lines)
 

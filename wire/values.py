@@ -5,7 +5,7 @@ from msgspec.structs import astuple
 
 
 class Value(Struct, frozen=True):
-    """It is defined 50 times faster than a dataclass, which shortens a node's start.
+    """A base class for immutable values. A subclass is defined 50 times faster than a dataclass, so a node starts sooner.
 
     Use `replace` and `asdict` of `msgspec.structs`. Those of `dataclasses` fail on it, although mypy accepts them.
     """

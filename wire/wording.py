@@ -6,11 +6,14 @@ NAMED_MAX = 10  # in one sentence
 
 
 def counted(count: int, one: str, many: str = "") -> str:
-    """1 record, 2 records. `many` is for words that need more than an s: counted(2, "record was", "records were")."""
+    """Format a count with its noun in the singular or plural: "1 record", "2 records".
+
+    `many` is for plurals that need more than an s: counted(2, "record was", "records were").
+    """
     return f"{count} {one if count == 1 else many or f'{one}s'}"
 
 
 def some_of(things: Sequence[object], most: int = NAMED_MAX, separator: str = ", ") -> str:
-    """The first ones, and how many more there are."""
+    """Join the first `most` items for a message, and append "and N more" if there are more."""
     rest = f" and {len(things) - most} more" if len(things) > most else ""
     return separator.join(map(str, things[:most])) + rest

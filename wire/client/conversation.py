@@ -18,11 +18,14 @@ KEYS_UNAVAILABLE = "the keys of the identity provider cannot be read now"  # end
 
 
 class LoginFailed(Exception):
-    """The server does not accept the credentials, or cannot prove that it knows them. The message contains no secret."""
+    """A failed SASL login: the server rejects the credentials, or cannot prove that it knows them.
+
+    The message contains no secret.
+    """
 
 
 class Login(Protocol):
-    """One exchange of a mechanism."""
+    """The client's side of one SASL authentication, for any mechanism."""
 
     @property
     def mechanism(self) -> str: ...
@@ -30,7 +33,7 @@ class Login(Protocol):
     def first(self) -> bytes: ...
 
     def step(self, challenge: bytes) -> bytes | None:
-        """The next message, or None if the exchange has succeeded. Raises LoginFailed."""
+        """Return the reply to the server's challenge, or None if the login has succeeded. Raises LoginFailed."""
         ...
 
 
@@ -40,7 +43,10 @@ class UnsupportedVersion(Exception):
 
 @dataclass(frozen=True, slots=True)
 class Request:
-    """The newest of `versions` that both sides know is sent. The fields that it lacks are dropped from the body."""
+    """A Kafka request to send, with the API versions that the caller accepts.
+
+    The newest of `versions` that both sides know is used. Fields that this version lacks are dropped from the body.
+    """
 
     api: ApiKey
     body: Body
@@ -48,7 +54,10 @@ class Request:
 
 
 class Conversation:
-    """Owned by a connection, which sends one request at a time."""
+    """The protocol state of one client connection: the server's API versions, and the last request that was sent.
+
+    It encodes requests and decodes responses, without I/O. The connection that owns it sends one request at a time.
+    """
 
     def __init__(self, client_id: str) -> None:
         self.offered: dict[int, range] = {ApiKey.API_VERSIONS: range(1)}
@@ -57,12 +66,15 @@ class Conversation:
         self._sent = RequestHeader(ApiKey.API_VERSIONS, 0, 0, client_id)
 
     def version_of(self, api: ApiKey, versions: range = ALL_VERSIONS) -> int | None:
-        """The version that a request would have; None if there is none."""
+        """Return the newest of `versions` that both this client and the server support for the API, or None."""
         offered = self.offered.get(api, ())
         return next((one for one in reversed(known_versions(api)) if one in offered and one in versions), None)
 
     def encode(self, request: Request) -> bytes:
-        """The frame, without its size. Raises UnsupportedVersion, and EncodeError for a value that its field cannot hold."""
+        """Encode a request with its header and the next correlation id, without the frame's size field.
+
+        Raises UnsupportedVersion, and EncodeError for a value that its field cannot hold.
+        """
         version = self.version_of(request.api, request.versions)
         if version is None:
             name = request.api.name.title().replace("_", "")
@@ -72,16 +84,19 @@ class Conversation:
         return encode_request_header(self._sent) + body
 
     def decode(self, frame: bytes) -> Struct:
-        """The response to the last request. Raises DecodeError."""
+        """Decode the response to the last encoded request. Raises DecodeError."""
         api, version, correlation_id, _ = self._sent
         received_id, position = read_response_header(frame, api, version)
         if received_id != correlation_id:
             raise DecodeError(f"the response to request {received_id}; expected was {correlation_id}")
-        # Kafka's clients ignore bytes behind a response, and the mock cluster of librdkafka sends one.
+        # Kafka's clients ignore bytes after a response, and the mock cluster of librdkafka sends one.
         return decode_response(api, version, frame, position, allows_rest=True)
 
     def opening(self, login: Login | None) -> Generator[Request, Struct, None]:
-        """The first requests of a connection. Send each one's response into the generator. Raises LoginFailed and DecodeError."""
+        """Yield the requests that open a connection: ApiVersions, and then those of the SASL login, if there is one.
+
+        Send each response into the generator. Raises LoginFailed and DecodeError.
+        """
         response = yield Request(ApiKey.API_VERSIONS, {})  # every server understands version 0
         if response.error_code:
             raise DecodeError(f"ApiVersions failed with error {response.error_code}")
@@ -90,7 +105,10 @@ class Conversation:
             yield from self.logging_in(login)
 
     def logging_in(self, login: Login) -> Generator[Request, Struct, None]:
-        """A part of `opening`. A connection can repeat it to begin a new session (KIP-368)."""
+        """Yield the requests of a SASL login, as part of `opening` or later to reauthenticate (KIP-368).
+
+        Send each response into the generator. Raises LoginFailed.
+        """
         response = yield Request(ApiKey.SASL_HANDSHAKE, {"mechanism": login.mechanism}, range(1, 2))
         if response.error_code == ErrorCode.unsupported_sasl_mechanism:
             others = f"; it supports {', '.join(response.mechanisms)}" if response.mechanisms else ""

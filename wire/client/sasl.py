@@ -48,7 +48,10 @@ class BearerLogin:
 
 @dataclass(slots=True)
 class ScramLogin:
-    """`nonce` must be random, and without a comma. With `is_token`, the name is the id of a delegation token (KIP-48)."""
+    """The client's side of one SCRAM authentication.
+
+    `nonce` must be random and contain no comma. With `is_token`, `user` is the id of a delegation token (KIP-48).
+    """
 
     mechanism: str
     user: str
@@ -68,11 +71,13 @@ class ScramLogin:
         return None
 
     def _greeting(self) -> str:
+        """Return the client's first message without its GS2 header: `client-first-message-bare` in RFC 5802."""
         name = self.user.replace("=", "=3D").replace(",", "=2C")
         return f"n={name},r={self.nonce}{',tokenauth=true' if self.is_token else ''}"
 
     def _proof(self, challenge: str) -> bytes:
         found, digest = CHALLENGE.fullmatch(challenge), DIGESTS[self.mechanism]
+        """Return the client's final message, which proves the password, and remember the signature expected of the server."""
         if found is None or not found["nonce"].startswith(self.nonce):
             raise LoginFailed("its challenge is not one of SCRAM for this exchange")
         if int(found["count"]) not in ITERATIONS:

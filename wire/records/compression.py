@@ -1,7 +1,7 @@
-"""The four compressions of record batches, with a bound on what may come out.
+"""The four compression codecs of record batches, with a limit on the decompressed size.
 
-A frame of 6 KB can hold 200 MB, and what a frame claims about its own size is believed by nobody here: room is made step by step,
-and never more than the bound.
+A frame of 6 KB can expand to 200 MB, and the size that a frame declares is not trusted. The output buffer grows step by step, and
+never beyond the limit.
 """
 
 import mmap
@@ -15,7 +15,7 @@ from quorumlog.wire.batches import BatchError, Buffer
 
 GZIP_WINDOW = 31  # zlib's name for "with gzip header"
 XERIAL_MAGIC = b"\x82SNAPPY\x00"
-XERIAL_START = struct.Struct(">8sii")  # magic, version, least version that can read it
+XERIAL_START = struct.Struct(">8sii")  # magic, version, oldest version that can read it
 XERIAL_BLOCK_BYTES = 32 * 1024
 SNAPPY_EXPANSION_MAX = 32  # 3 bytes make 64 at most
 INT32 = struct.Struct(">i")
@@ -29,7 +29,7 @@ ROOM_GROWTH = 4
 
 
 class Compression(IntEnum):
-    """As in bits 0-2 of a batch's attributes."""
+    """A compression codec, with its number in bits 0-2 of a batch's attributes."""
 
     NONE = 0
     GZIP = 1
@@ -39,7 +39,7 @@ class Compression(IntEnum):
 
 
 def decompress(compression: int, data: Buffer, *, bytes_max: int) -> Buffer:
-    """Raises BatchError if the data is damaged, holds more than `bytes_max`, or its compression is none of Kafka's."""
+    """Decompress the records of a batch. Raises BatchError if they are damaged, exceed `bytes_max`, or the codec is unknown."""
     match compression:
         case Compression.NONE:
             return _within(data, bytes_max)
@@ -56,7 +56,10 @@ def decompress(compression: int, data: Buffer, *, bytes_max: int) -> Buffer:
 
 
 def compress(compression: Compression, data: bytes, *, level: int | None = None) -> bytes:
-    """As Kafka's Java client does it: snappy comes in xerial's frames. `level` None is each compression's own default."""
+    """Compress records in the format of Kafka's Java client, which frames snappy as xerial does.
+
+    If `level` is None, the codec's default applies.
+    """
     match compression:
         case Compression.NONE:
             return data
@@ -75,9 +78,9 @@ def compress(compression: Compression, data: bytes, *, level: int | None = None)
 
 
 def check_lz4_frame(data: memoryview) -> None:
-    """Raises BatchError unless this is one frame, whole, whose blocks can be read each by itself, which Java's decoder demands.
+    """Check that the data is exactly one LZ4 frame with independent blocks, as Java's decoder requires. Raises BatchError.
 
-    The sizes of the blocks lead from one to the next; what is in them is not read.
+    Only the sizes of the blocks are read, not their contents.
     """
     if len(data) < LZ4_HEADER_BYTES:
         raise BatchError(f"{len(data)} bytes are no lz4 frame")
@@ -104,9 +107,10 @@ def _within(data: Buffer, bytes_max: int) -> Buffer:
 
 
 def _unframe(name: str, data: Buffer, bytes_max: int) -> Buffer:
-    """gzip (one member or several), lz4 and zstd.
+    """Decompress gzip (one member or several), lz4 or zstd, up to `bytes_max`.
 
-    cramjam's decoders stop at the end of the room that they get: it grows until all is in, or to the bound.
+    cramjam's decoders fail if their output buffer is full, so this retries with larger buffers until it succeeds or reaches the
+    limit.
     """
     decompress_into = getattr(cramjam, name).decompress_into
     # Text is often compressed to a tenth: a first room that is too small costs a second try, a much larger one its zeros.
@@ -123,12 +127,15 @@ def _unframe(name: str, data: Buffer, bytes_max: int) -> Buffer:
 
 
 def _room(size: int) -> bytearray | mmap.mmap:
-    """Large ones are not filled with zeros here, which would stop all threads for milliseconds."""
+    """Allocate an output buffer. A large one is mapped, because zeroing it here would stop all threads for milliseconds."""
     return bytearray(size) if size < ROOM_BYTES_MAPPED else mmap.mmap(-1, size)
 
 
 def _unsnappy(data: memoryview, bytes_max: int) -> Buffer:
-    """Raw, as librdkafka may send it, or in xerial's frames: a header, then raw blocks with an int32 size each."""
+    """Decompress snappy, either raw, as librdkafka may send it, or in xerial's framing.
+
+    That framing is a header, followed by raw blocks with an int32 size each.
+    """
     if data[: len(XERIAL_MAGIC)] != XERIAL_MAGIC:
         return _unsnappy_block(data, bytes_max)
     plain, position = bytearray(), XERIAL_START.size

@@ -18,7 +18,10 @@ _LENGTH_AND_ATTRIBUTES = struct.Struct(">8xi9xh")
 
 
 def without_emptied_markers(buffers: Sequence[Buffer]) -> Sequence[Buffer]:
-    """The same whole batches, with a filler for each emptied marker. They end early if there are too many markers."""
+    """Return the batches with each emptied transaction marker replaced by a filler batch.
+
+    The result ends early after REPLACED_MAX replacements.
+    """
     shown: list[Buffer] = []
     replaced = 0
     for buffer in buffers:
@@ -35,7 +38,10 @@ def without_emptied_markers(buffers: Sequence[Buffer]) -> Sequence[Buffer]:
 
 
 def _positions(buffer: Buffer) -> Iterator[int]:
-    """Each batch of each `read_committed` fetch passes here, so it reads only two numbers of a header."""
+    """Yield the position of each control batch without records in the buffer.
+
+    Every batch of every `read_committed` fetch passes here, so only two fields of each header are read.
+    """
     position, last, unpack = 0, len(buffer) - HEADER_SIZE, _LENGTH_AND_ATTRIBUTES.unpack_from
     while position <= last:
         length, attributes = unpack(buffer, position)
@@ -47,7 +53,7 @@ def _positions(buffer: Buffer) -> Iterator[int]:
 
 
 def _replacement(batch: Buffer) -> Buffer:
-    """A damaged batch stays, so that the consumer notices it."""
+    """Return a filler for the offsets of an emptied marker. A damaged batch is kept, so that the consumer notices it."""
     try:
         header = read_header(batch)
         check_crc(batch, header)

@@ -1,4 +1,4 @@
-"""Shows a consumer the offsets that have no record, in a form that its library can pass (docs/architecture/produce.md).
+"""Lets a consumer advance past offsets without records, in a form that its library accepts (docs/architecture/produce.md).
 
 Several clients fail on a response that has only batches without records. They get a *placeholder* instead, which is never stored.
 It is a batch without a producer that ends at the last of these offsets, and has their last leader epoch. Its one record has the
@@ -7,6 +7,9 @@ key version int16 (0), type int16 (0x5300), and a value of six zeros. It has two
 - Current clients get a control batch at that offset. They skip a control record of an unknown type.
 - Old clients may give a control record to the application. They get an ordinary batch whose record lies just before the requested
   offset. Every client skips such a record, because each first batch of a response can have some.
+
+For example, a consumer fetches offset 12, and gets only an emptied batch with the offsets 10 to 14. For a current client, that
+becomes a control batch at 14. For an old client, it becomes a batch from 11 to 14 with one record, at 11. Both continue at 15.
 """
 
 import struct
@@ -38,14 +41,14 @@ assert _COUNTS.size == HEADER_SIZE
 
 
 class Placeholders:
-    """Lives while one response is built."""
+    """Replaces batches without records by placeholders in one Fetch response, with a budget for parsing records."""
 
     def __init__(self, *, for_old_client: bool = False) -> None:
         self._for_old_client = for_old_client
         self._room, self._records_left = PARSED_BYTES_MAX, PARSED_RECORDS_MAX
 
     def or_batches(self, buffers: Sequence[Buffer], offset: Offset, *, is_at_end: bool = False) -> Sequence[Buffer]:
-        """Whole batches with the same records, if there is one at or after `offset`; otherwise a placeholder.
+        """Return batches with the same records if one of the records is at or after `offset`, and otherwise a placeholder.
 
         If nothing can be read after them (`is_at_end`), the batches end with their last record. The consumer then fetches the
         remaining offsets, and gets a placeholder: only a record moves the position that librdkafka reports and commits.
@@ -61,7 +64,10 @@ class Placeholders:
             return buffers
 
     def _are_ordinary(self, buffers: Sequence[Buffer], checks_all: bool) -> bool:
-        """Whether the first batch, or each batch, has a record at each of its offsets. Every response passes here."""
+        """Return whether the first batch, or with `checks_all` every batch, has a record at each of its offsets.
+
+        For an old client, a control batch also gives False. Every response passes here, so this must be fast.
+        """
         doubtful = CONTROL if self._for_old_client else 0
         for buffer in buffers:
             position, last = 0, len(buffer) - HEADER_SIZE
@@ -75,6 +81,10 @@ class Placeholders:
         return True
 
     def _shown(self, buffers: Sequence[Buffer], offset: Offset, checks_all: bool) -> Sequence[Buffer]:
+        """Drop the batches without records and end the last one at its last record, or return a placeholder if none is left.
+
+        Unless `checks_all`, the buffers are returned unchanged if a batch with records begins at or after `offset`.
+        """
         kept: list[Buffer] = []
         for buffer in buffers:
             for position, last in iterate_headers(buffer):
@@ -87,11 +97,17 @@ class Placeholders:
         return [_old_placeholder(offset, last) if self._for_old_client else _placeholder(last)]
 
     def _has_records(self, header: BatchHeader) -> bool:
-        """An old client may not skip our own control batches."""
+        """Return whether the batch has records to send. Our own control batches do not count for an old client.
+
+        Such a client might not skip them.
+        """
         return header.record_count > 0 and not (self._for_old_client and header.is_own_control)
 
     def _last_record_in(self, batch: Buffer) -> Offset:
-        """Compaction or deduplication may have removed its last records. If it is too large to parse, none count as removed."""
+        """Return the offset of the last record that compaction or deduplication has left in the batch.
+
+        If the batch is too large to parse, return its last offset.
+        """
         header, payload = read_header(batch), batch[HEADER_SIZE:]
         is_full = header.record_count > header.last_offset_delta
         if is_full or len(payload) > self._room or header.record_count > self._records_left:
@@ -103,17 +119,20 @@ class Placeholders:
 
 
 def _placeholder(last: BatchHeader) -> bytes:
+    """Build the placeholder for a current client: a control batch at the last offset of `last`."""
     record = Record(offset=last.last_offset, timestamp=last.max_timestamp, key=KEY, value=VALUE)
     return build_batch([record], leader_epoch=last.leader_epoch, is_control=True)
 
 
 def _old_placeholder(requested: Offset, last: BatchHeader) -> Buffer:
+    """Build the placeholder for an old client: a batch that ends with `last`, and has its record just before `requested`."""
     record = Record(offset=requested - 1, timestamp=last.max_timestamp, key=KEY, value=VALUE)
     batch = build_batch([record], leader_epoch=last.leader_epoch)
     return _ending_at(batch, min(last.last_offset, record.offset + DELTA_MAX))
 
 
 def _ending_at(batch: Buffer, last_offset: int) -> Buffer:
+    """Return the batch with the last offset in its header set to `last_offset`."""
     header = read_header(batch)
     if header.last_offset == last_offset:
         return batch

@@ -1,4 +1,4 @@
-"""The single records inside a batch: for finding a timestamp, for tests and for tools. The way of a batch never comes here.
+"""Reads and writes the single records inside a batch. Ordinary appends and fetches do not build `Record` objects.
 
     record   length varint, attributes int8 (unused), timestamp delta varlong, offset delta varint,
              key length varint (-1 null), key, value length varint (-1 null), value, header count varint,
@@ -51,10 +51,10 @@ class Record:
 
 
 def iterate_records(batch: Buffer, header: BatchHeader, *, decompressed_bytes_max: int) -> Iterator[Record]:
-    """The records of one batch, which begins with `batch` and whose header that is.
+    """Decompress and yield the records of the batch at the start of `batch`, whose parsed header is `header`.
 
-    The checksum is not checked: it was when the batch was appended. Raises BatchError, possibly after some records, if there
-    are fewer or more than the header says, one is damaged, or they decompress to more than `decompressed_bytes_max`.
+    The checksum is not verified, because that was done when the batch was appended. Raises BatchError, possibly after some
+    records, if their number differs from the header's, one is damaged, or they decompress to more than `decompressed_bytes_max`.
     """
     if header.size > len(batch):
         raise BatchError(f"batch of {header.size} bytes, but only {len(batch)} are there")
@@ -72,7 +72,7 @@ def iterate_records(batch: Buffer, header: BatchHeader, *, decompressed_bytes_ma
 
 
 def records_at(batch: Buffer, header: BatchHeader, offsets: Container[int], *, decompressed_bytes_max: int) -> Iterator[Record]:
-    """As `iterate_records`, but only the records with these offsets. The others cost much less."""
+    """Yield only those records of the batch that have one of these offsets. The others are skipped cheaply."""
     payload = memoryview(batch)[HEADER_SIZE : header.size]
     data = bytes(decompress(header.compression, payload, bytes_max=decompressed_bytes_max))
     for delta, _, _, start, _ in record_slices(data, header):
@@ -86,7 +86,10 @@ def records_at(batch: Buffer, header: BatchHeader, offsets: Container[int], *, d
 def keys_and_values(
     batch: Buffer, header: BatchHeader, *, decompressed_bytes_max: int
 ) -> Iterator[tuple[bytes | None, bytes | None]]:
-    """As iterate_records, but only what those need who replay a log, in a quarter of the time."""
+    """Yield the key and the value of each record in the batch. Raises BatchError.
+
+    That is all that the replay of a log needs, and takes a quarter of the time of `iterate_records`.
+    """
     payload = memoryview(batch)[HEADER_SIZE : header.size]
     data = bytes(decompress(header.compression, payload, bytes_max=decompressed_bytes_max))
     position, problem = 0, f"batch at offset {header.base_offset} is damaged behind byte"
@@ -117,13 +120,13 @@ def keys_and_values(
 
 
 Slice = tuple[int, bytes | None, bool, int, int]
-"""One record as it lies among the others: offset delta, key, whether it has a value, where it starts and ends."""
+"""One record in a decompressed payload: offset delta, key, whether it has a value, start position, end position."""
 
 
 def record_slices(data: bytes, header: BatchHeader) -> Iterator[Slice]:
-    """Where each record lies in the decompressed payload, and what a compaction needs of it. Raises BatchError.
+    """Yield the position of each record in the decompressed payload, with the fields that compaction needs.
 
-    Most numbers take one byte: those are read here, for a call would cost more than all else.
+    One-byte varints, the usual case, are decoded inline, because a call would cost more than all the rest. Raises BatchError.
     """
     position, problem = 0, f"batch at offset {header.base_offset} is damaged behind byte"
     last_offset_delta = header.last_offset_delta
@@ -165,29 +168,32 @@ def record_slices(data: bytes, header: BatchHeader) -> Iterator[Slice]:
 
 
 def timestamp_delta(data: bytes, start: int) -> tuple[int, int, int]:
-    """Of the record at `start`: (its timestamp less the batch's base, where that field begins, where it ends)."""
+    """Return the timestamp delta of the record at `start`, and the positions at which that field begins and ends."""
     _, position = varint(data, start)
     delta, end = varint(data, position + 1)
     return delta, position + 1, end
 
 
 def with_timestamp_delta(data: bytes, start: int, end: int, delta: int) -> bytes:
-    """The record that lies there, with another timestamp delta."""
+    """Return the bytes of the record at `data[start:end]`, with its timestamp delta replaced by `delta`."""
     _, field_start, field_end = timestamp_delta(data, start)
     fields = data[field_start - 1 : field_start] + signed_varint(delta) + data[field_end:end]
     return signed_varint(len(fields)) + fields
 
 
 def varint(data: Buffer, position: int) -> tuple[int, int]:
-    """(zigzag value, position behind it). Raises IndexError where the bytes end before it does, or it has more than nine."""
+    """Decode the zigzag varint at `position`, and return its value and the position after it.
+
+    Raises IndexError if it is truncated, or longer than nine bytes.
+    """
     value = data[position]
     position += 1
     shift = 7
     while value >> shift:
-        value += (data[position] - 1) << shift  # less the bit which said that a byte follows
+        value += (data[position] - 1) << shift  # minus the previous byte's continuation bit
         position += 1
         shift += 7
-        if shift > 63:  # of a hostile one each byte would cost more than the one before
+        if shift > 63:  # without a limit, each byte of a hostile varint would cost more than the one before
             raise IndexError(position)
     return (value >> 1) ^ -(value & 1), position
 
@@ -204,7 +210,7 @@ def build_batch(
     is_transactional: bool = False,
     is_control: bool = False,
 ) -> bytes:
-    """One sound batch of records with rising offsets; `log_append_time` (ms) makes it the timestamp of them all."""
+    """Encode records with rising offsets as one valid batch. `log_append_time` (ms) becomes the timestamp of all of them."""
     first = records[0]
     attributes = (
         compression
@@ -232,7 +238,7 @@ def build_batch(
 
 
 def sealed(batch: bytes) -> bytes:
-    """The batch with its checksum in place."""
+    """Return the batch with its CRC computed and written into its header."""
     header = BatchHeader._make(HEADER.unpack_from(batch))
     return HEADER.pack(*header._replace(crc=crc32c(memoryview(batch)[CRC_START:]))) + batch[HEADER_SIZE:]
 
@@ -287,6 +293,7 @@ def _read_bytes(cursor: Cursor, name: str) -> bytes | None:
 
 
 def _written(record: Record, first: Record) -> bytes:
+    """Encode a record, with its offset and timestamp relative to those of the batch's first record."""
     pieces = [
         b"\x00",
         signed_varint(record.timestamp - first.timestamp),

@@ -1,4 +1,4 @@
-"""Batches with other records in them than came: offsets, sequences and all else that readers and producers rely on stay."""
+"""Rebuilds batches with changed records. Offsets, sequences and all else that consumers and producers rely on are kept."""
 
 from collections.abc import Iterable
 
@@ -20,7 +20,7 @@ from quorumlog.wire.records.record import sealed, signed_varint, timestamp_delta
 
 
 def newest_timestamp(header: BatchHeader, data: bytes, starts: Iterable[int]) -> int:
-    """The greatest timestamp of the records that start there."""
+    """Return the greatest timestamp of the records that begin at the positions `starts` in the decompressed `data`."""
     if header.is_log_append_time:
         return header.max_timestamp
     return header.base_timestamp + max(timestamp_delta(data, start)[0] for start in starts)
@@ -35,7 +35,7 @@ def rebuilt(
     compression: Compression | None = None,
     level: int | None = None,
 ) -> bytes:
-    """The batch with these records; None is the compression that it had."""
+    """Build a batch from an existing header and new encoded records. If `compression` is None, the header's codec is kept."""
     compression = Compression(header.compression) if compression is None else compression
     payload = compress(compression, records, level=level)
     changed = header._replace(
@@ -48,7 +48,7 @@ def rebuilt(
 
 
 def excerpt(header: BatchHeader, records: bytes, record_count: int) -> bytes:
-    """An uncompressed batch with some of its records, for a response. It is much quicker than `rebuilt`."""
+    """Build an uncompressed batch from a header and some of its encoded records, for a response. Much faster than `rebuilt`."""
     base_offset, _, leader_epoch, magic, _, attributes, *rest, _ = header
     before = base_offset, HEADER_SIZE + len(records) - LENGTH_OVERHEAD, leader_epoch, magic
     after = attributes & ~COMPRESSION_MASK, *rest, record_count
@@ -57,14 +57,14 @@ def excerpt(header: BatchHeader, records: bytes, record_count: int) -> bytes:
 
 
 def with_header(batch: Buffer, header: BatchHeader) -> bytes:
-    """The same records under another header, whose checksum is made here."""
+    """Return the batch with its header replaced by `header`, and its CRC recomputed."""
     records = memoryview(batch)[HEADER_SIZE:]
     crc = crc32c(records, crc32c(HEADER.pack(*header)[CRC_START:]))
     return b"".join((HEADER.pack(*header._replace(crc=crc)), records))
 
 
 def renumbered(data: bytes, record_count: int) -> bytes:
-    """The records, each sound, with the offset deltas 0, 1, 2 ..."""
+    """Return the encoded records with their offset deltas rewritten to 0, 1, 2 and so on. The records must be valid."""
     pieces: list[bytes] = []
     position = 0
     for delta in range(record_count):
@@ -78,12 +78,12 @@ def renumbered(data: bytes, record_count: int) -> bytes:
 
 
 def filler(start: int, end: int, leader_epoch: int) -> bytes:
-    """A batch without records or producer for the offsets from `start` up to `end`. Consumers skip it."""
+    """Build a batch without records or producer that covers the offsets from `start` to `end - 1`. Consumers skip it."""
     return emptied(BatchHeader(start, 0, leader_epoch, MAGIC, 0, 0, end - start - 1, -1, -1, -1, -1, -1, 0))
 
 
 def emptied(header: BatchHeader) -> bytes:
-    """The batch without records: what is learned from its header still is."""
+    """Build a batch without records from this header. It keeps the offsets, the leader epoch and the producer's fields."""
     changed = header._replace(
         batch_length=HEADER_SIZE - LENGTH_OVERHEAD,
         attributes=header.attributes & ~(COMPRESSION_MASK | DELETE_HORIZON),

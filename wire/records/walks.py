@@ -1,12 +1,21 @@
-"""Fast walks over the records of a batch, in one pass and without making a record of any.
+"""Fast scans of the records of a batch, in one pass and without building `Record` objects.
 
-- `contents_of`: what the records come to, and whether they are records at all. A batch of up to `READ_WHOLE` records is read
-  whole. Of a larger one the first `READ_FIRST` are read, and the last one is searched at the end: if a record ends there whose
-  offset is the last, none is missing and nothing follows them, for a price that does not grow with the batch. If none does, all
-  are read: no batch is refused for what a sample of it says.
-- `marked_records`: the header `event-id` of each record, by which a topic with a window finds repeated events.
+- `contents_of`: validates the records and summarizes them. A batch of up to `READ_WHOLE` records is read completely. A larger
+  one is sampled, at a cost that does not grow with the batch: the first `READ_FIRST` records are read, and a record with the last
+  offset delta must end where the data ends. If no such record is found, all records are read, so a failed search alone never
+  refuses a batch.
+- `marked_records`: extracts the header `event-id` of each record, for deduplication.
 
-Most numbers in a record take one byte or two. Those are read in place, for a call would cost more than all else.
+Records can only be parsed forwards, so the last one is found by a search. For example, the last of 40 records has the offset
+delta 39, which is 4e as a zigzag varint:
+
+    10       00           00          4e       01         04 68 69   00
+    length   attributes   timestamp   offset   null key   "hi"       no headers
+
+The search goes backwards to the byte 4e, and steps over the timestamp to the attributes. From there 8 bytes remain, so the length
+before them must be 8, encoded as 10. If it is, and the record parses, it is the last one. Otherwise an earlier 4e is tried.
+
+Most varints in a record take one byte or two. Those are decoded inline, because a call would cost more than all the rest.
 """
 
 from quorumlog.wire.batches import BatchError, BatchHeader, Buffer
@@ -19,27 +28,30 @@ READ_FIRST = 8
 TAIL_BYTES, TAIL_RECORDS = 2048, 3  # the last record is searched in so many bytes, or what so many records take on average
 TAIL_TRIES = 20
 COPIED_BYTES_MAX = 4096  # bytes are indexed faster than a view
-RECORDS_MAX = 500_000  # read in one batch: half a second, in which nobody else is served
+RECORDS_MAX = 500_000  # read in one batch: that blocks the event loop for half a second
 UINT32_MAX = 2**32 - 1
-NULL = 1  # the length -1, as it is written
+NULL = 1  # the length -1 as a zigzag varint
 EVENT_ID = b"event-id"
 EVENT_SCOPE = b"quorumlog-event-scope"  # equal event ids of different scopes are different events
-HEADERS_MAX = 500_000  # read in one batch: they take two bytes each, and compressed nearly none
+HEADERS_MAX = 500_000  # read in one batch: a header can take only two bytes, and almost none if it is compressed
 
 
 class Contents(Value, frozen=True):
-    """Of the records that were read. Timestamps count from the batch's base timestamp."""
+    """A summary of the records that were read from a batch. Timestamps are relative to the batch's base timestamp."""
 
     oldest: int
     newest: int
-    has_keys: bool  # all of them
+    has_keys: bool  # whether each of them has a key
     is_numbered: bool  # their offset deltas are 0, 1, 2 ...
     read_count: int
-    end: int  # where they end
+    end: int  # the position after the last one
 
 
 def contents_of(data: Buffer, record_count: int, *, read_all: bool) -> Contents:
-    """Of uncompressed records. Raises BatchError unless there are `record_count`, each is sound, and nothing follows them."""
+    """Validate and summarize the uncompressed records of a batch: all of them, or a sample of a large one unless `read_all`.
+
+    Raises BatchError if a record that is read is invalid, or if the data does not end with record number `record_count`.
+    """
     if not read_all and record_count > READ_WHOLE:
         first = _read(data, 0, 0, READ_FIRST)
         last = _last_record(data, first.end, record_count)
@@ -54,10 +66,7 @@ def contents_of(data: Buffer, record_count: int, *, read_all: bool) -> Contents:
 
 
 def _read(data: Buffer, position: int, first: int, count: int) -> Contents:
-    """Read `count` records from `position` on, of which the first should have the offset delta `first`.
-
-    Most numbers take one byte or two: those are read here, for a call would cost more than all else.
-    """
+    """Validate and summarize `count` records from `position` on. The first one should have the offset delta `first`."""
     oldest, newest = 2**63, -(2**63)
     has_keys = is_numbered = True
     start, size = position, len(data)
@@ -73,7 +82,7 @@ def _read(data: Buffer, position: int, first: int, count: int) -> Contents:
             else:
                 length, position = _number(data, position)
             end = position + (length >> 1)
-            time = data[position + 1]  # behind the attributes
+            time = data[position + 1]  # after the attributes
             if time > 0x7F:
                 time, position = _number(data, position + 1)
             else:
@@ -119,7 +128,7 @@ def _read(data: Buffer, position: int, first: int, count: int) -> Contents:
 
 
 def _number(data: Buffer, position: int) -> tuple[int, int]:
-    """(as it is written, which is twice the value if that is not negative; the position behind it)"""
+    """Read a varint of two or more bytes, and return its value, still zigzag-encoded, and the position after it."""
     value, more = data[position], data[position + 1]
     if more < 0x80:
         return value + (more - 1 << 7), position + 2
@@ -128,6 +137,7 @@ def _number(data: Buffer, position: int) -> tuple[int, int]:
 
 
 def _behind_bytes(data: Buffer, position: int) -> int:
+    """Return the position after a non-null byte string and its varint length."""
     size = data[position]
     if size > 0x7F:
         size, position = varint(data, position)
@@ -139,6 +149,7 @@ def _behind_bytes(data: Buffer, position: int) -> int:
 
 
 def _behind_headers(data: Buffer, position: int, end: int) -> int:
+    """Return the position after the headers of a record, whose count is at `position`."""
     count, position = varint(data, position)
     if not 0 <= count <= end - position:
         raise BatchError(f"{count} headers in {end - position} bytes")
@@ -149,7 +160,10 @@ def _behind_headers(data: Buffer, position: int, end: int) -> int:
 
 
 def _last_record(data: Buffer, start: int, record_count: int) -> Contents | None:
-    """The record with the last offset delta that ends where the data does; None if there is none, or it is not found soon."""
+    """Search backwards for a record with the last offset delta that ends where the data ends, and summarize it.
+
+    Return None if there is none, or if it is not found within TAIL_TRIES candidates.
+    """
     tail = bytes(data[max(start, len(data) - max(TAIL_BYTES, TAIL_RECORDS * len(data) // record_count)) :])
     delta = record_count - 1
     number = unsigned_varint(delta + delta)
@@ -184,13 +198,14 @@ def _joined(first: Contents, last: Contents) -> Contents:
 
 
 Marked = tuple[int, bytes | None, int, int]
-"""One record as it lies among the others: offset delta, id (None without one), where it starts and ends."""
+"""One record in a decompressed payload: offset delta, event id (or None), start position, end position."""
 
 
 def marked_records(data: bytes, header: BatchHeader, name: bytes = EVENT_ID) -> list[Marked]:
-    """Each record of the decompressed payload. The id is the value of the last header of that name; an empty one is none.
+    """Return the offset delta, the event id and the position of each record in the decompressed payload.
 
-    Raises BatchError unless the records are sound and their offsets rise within the batch.
+    The event id is the value of the last header called `name`; an empty value counts as none. Raises BatchError unless the
+    records are valid and their offsets rise within the batch.
     """
     found: list[Marked] = []
     position, previous, headers_left = 0, -1, HEADERS_MAX
@@ -238,7 +253,10 @@ def marked_records(data: bytes, header: BatchHeader, name: bytes = EVENT_ID) -> 
 
 
 def _last_id(data: bytes, position: int, count: int, name: bytes) -> tuple[bytes | None, int]:
-    """(the id among these headers, the position behind them). Raises IndexError at what is no header."""
+    """Read `count` record headers, and return the value of the last one called `name` and the position after them.
+
+    Raises IndexError if a header is malformed.
+    """
     event_id = None
     for _ in range(count):
         size = data[position]
