@@ -35,7 +35,7 @@ class FilesBeside:
         full_path = os.path.join(self._root, path)
         try:
             # An open that can create the file would bring back a segment that the node has just deleted.
-            return RealFile(path, full_path, on_failed_sync=_nothing, flags=os.O_RDONLY)
+            return RealFile(path, full_path, on_failed_sync=_ignore_failed_sync, flags=os.O_RDONLY)
         except StorageError as error:
             raise StorageError(f"{path} is gone: {error}") from error
 
@@ -43,7 +43,7 @@ class FilesBeside:
         full_path = os.path.join(self._root, path)
         with suppress(FileNotFoundError):
             os.unlink(full_path)
-        return RealFile(path, full_path, on_failed_sync=_nothing)
+        return RealFile(path, full_path, on_failed_sync=_ignore_failed_sync)
 
     def sync_directory(self, path: str) -> None:
         sync_directory(os.path.join(self._root, path))
@@ -83,8 +83,8 @@ def main(root: str) -> None:
             head, _ = read_frame(sys.stdin.buffer)
             try:
                 _run(job_of(head), FilesBeside(root), Pace(head["bytes_per_s"]), answers)
-            except DamagedBatch as bad:
-                write_frame(answers, {"damaged": [bad.segment.base_offset, bad.position, bad.offset, bad.reason]})
+            except DamagedBatch as damage:
+                write_frame(answers, {"damaged": [damage.segment.base_offset, damage.position, damage.offset, damage.reason]})
             except (StorageError, BatchError, OSError) as error:
                 write_frame(answers, {"failed": str(error)})
 
@@ -104,7 +104,7 @@ def _run(job: CleaningJob, files: FilesBeside, pace: Pace, answers: IO[bytes]) -
             report(answers, step)
 
 
-def _nothing() -> None:
+def _ignore_failed_sync() -> None:
     """Ignore a failed sync. The log does not use the new file yet, and a file that cannot be synced is not handed over."""
 
 

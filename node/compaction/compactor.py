@@ -111,9 +111,11 @@ class Compactor(Listener):
 
     def dirtiest(self) -> Partition | None:
         """Return the partition that most urgently needs a compaction and is not being compacted, or None."""
-        now, wall_ms = self.clock.now(), self.clock.wall_ms()
+        now = self.clock.now()
+        wall_ms = self.clock.wall_ms()
         busy = {runner.partition for runner in self._runners}
-        best, most = None, 0.0
+        best = None
+        best_urgency = 0.0
         for partition in self._schedule.due():
             if not partition.is_compacted:
                 self._schedule.postpone(partition)
@@ -125,8 +127,9 @@ class Compactor(Listener):
                 continue
             urgency = partition.compaction.urgency(wall_ms)
             self.replicas.effects.perform(partition)  # its active segment may have been closed
-            if urgency > most:
-                best, most = partition, urgency
+            if urgency > best_urgency:
+                best = partition
+                best_urgency = urgency
             elif not urgency and (check_ms := partition.compaction.next_check_ms(wall_ms)) > wall_ms:
                 self._schedule.postpone(partition, check_ms)
         return best
@@ -147,7 +150,7 @@ class Compactor(Listener):
     def spare(self, partition: Partition) -> None:
         """Count a failed pass, and exclude the partition from compaction for SPARED_S."""
         self.failures += 1
-        self._spared = {one: until for one, until in self._spared.items() if until > self.clock.now()}
+        self._spared = {spared: until for spared, until in self._spared.items() if until > self.clock.now()}
         self._spared[partition] = self.clock.now() + SPARED_S
 
     def on_done(self, partition: Partition, done: CleanedLog) -> None:
@@ -180,14 +183,14 @@ class _Runner:
         self.partition: Partition | None = None
         self.task: asyncio.Task[None] | None = None
         self._is_over = False
-        self._is_hurried = False  # the pass is being stopped for a new rate, which is no failure
+        self._is_rate_changing = False  # the pass is being stopped for a new rate, which is no failure
         self._bytes_per_s = 0.0  # the rate limit of the running pass; 0 if there is none
 
     def wake(self) -> None:
         """Search for work now, and restart the running pass if the rate limit has changed."""
         self._wake.set()
         if self.partition is not None and self._bytes_per_s not in (0.0, self._owner.bytes_per_s):
-            self._is_hurried = True  # or slowed down: what it works on is begun again at the new rate
+            self._is_rate_changing = True  # or slowed down: what it works on is begun again at the new rate
             self._owner.spawn(self._cleaner.stop(), "compaction at another rate")
 
     async def run(self) -> None:
@@ -222,7 +225,8 @@ class _Runner:
             if cleaning is not None:
                 await self._work(partition, cleaning)
         finally:
-            self._bytes_per_s, self._is_hurried = 0.0, False
+            self._bytes_per_s = 0.0
+            self._is_rate_changing = False
             self.partition = None
             self._idle.set()
             self._owner.changes.note(partition)  # it has other segments
@@ -243,24 +247,24 @@ class _Runner:
         self._bytes_per_s = owner.bytes_per_s
         self._cleaner.begin(cleaning.job, bytes_per_s=self._bytes_per_s)
         try:
-            while not isinstance(done := await self._cleaner.next(), CleanedLog):
-                finish = partition.compaction.swap_in(cleaning, done) if owner.holds(partition) else None
+            while not isinstance(result := await self._cleaner.next(), CleanedLog):
+                finish = partition.compaction.swap_in(cleaning, result) if owner.holds(partition) else None
                 if finish is None:
                     raise CleaningFailed("the log was cut, or lost segments, meanwhile")
                 await self._worker.run(finish)
-        except DamagedBatch as bad:
-            await self._give_up(partition, bad)
-            if partition.compaction.met_damage(cleaning, bad):
+        except DamagedBatch as damage:
+            await self._give_up(partition, damage)
+            if partition.compaction.met_damage(cleaning, damage):
                 owner.replicas.effects.perform(partition)
         except CleaningFailed as error:
             await self._give_up(partition, error)
         else:
-            partition.compaction.end(cleaning, done, owner.clock.wall_ms())
-            owner.on_done(partition, done)
+            partition.compaction.end(cleaning, result, owner.clock.wall_ms())
+            owner.on_done(partition, result)
 
     async def _give_up(self, partition: Partition, reason: Exception) -> None:
         await self._cleaner.stop()
         partition.compaction.abandon()
-        if not (self._is_over or self._is_hurried) and self._owner.holds(partition):
+        if not (self._is_over or self._is_rate_changing) and self._owner.holds(partition):
             logger.warning("%s: not compacted: %s", partition.tp, reason)
             self._owner.spare(partition)

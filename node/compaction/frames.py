@@ -35,9 +35,9 @@ def write_frame(pipe: IO[bytes], head: dict[str, Any], rest: bytes = b"") -> Non
 
 def read_frame(pipe: IO[bytes]) -> tuple[dict[str, Any], bytes]:
     """Read one frame from the pipe, and return its JSON head and its remaining bytes. Raises Closed if the pipe has ended."""
-    head_size, rest_size = _SIZES.unpack(_exactly(pipe, _SIZES.size))
-    head: dict[str, Any] = json.loads(_exactly(pipe, head_size))
-    return head, _exactly(pipe, rest_size)
+    head_size, rest_size = _SIZES.unpack(_read_exactly(pipe, _SIZES.size))
+    head: dict[str, Any] = json.loads(_read_exactly(pipe, head_size))
+    return head, _read_exactly(pipe, rest_size)
 
 
 def job_head(job: CleaningJob, bytes_per_s: float) -> dict[str, Any]:
@@ -51,10 +51,10 @@ def job_of(head: dict[str, Any]) -> CleaningJob:
     return CleaningJob(
         **{
             **fields,
-            "sources": tuple(Source(**one) for one in fields["sources"]),
-            "producers": tuple(ProducerEnd(**one) for one in fields["producers"]),
+            "sources": tuple(Source(**source) for source in fields["sources"]),
+            "producers": tuple(ProducerEnd(**producer) for producer in fields["producers"]),
             "epoch_starts": tuple(fields["epoch_starts"]),
-            "aborted": tuple(AbortedTransaction(*one) for one in fields["aborted"]),
+            "aborted": tuple(AbortedTransaction(*transaction) for transaction in fields["aborted"]),
         }
     )
 
@@ -80,7 +80,7 @@ def done_of(head: dict[str, Any], rest: bytes) -> CleanedGroup | CleanedLog:
     return CleanedGroup(**{**fields, "markers_gone": tuple(fields["markers_gone"])}, index_blocks=blocks)
 
 
-def _exactly(pipe: IO[bytes], size: int) -> bytes:
+def _read_exactly(pipe: IO[bytes], size: int) -> bytes:
     data = pipe.read(size)
     if len(data) < size:
         raise Closed

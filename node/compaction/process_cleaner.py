@@ -36,7 +36,9 @@ class ProcessCleaner:
         return self._process.pid if self._process is not None else None
 
     def begin(self, job: CleaningJob, *, bytes_per_s: float) -> None:
-        self._pending, self._job, self._is_stopped = (job, bytes_per_s), job, False
+        self._pending = (job, bytes_per_s)
+        self._job = job
+        self._is_stopped = False
 
     async def next(self) -> CleanedGroup | CleanedLog:
         head, rest = await self._worker.run(self._request)
@@ -45,7 +47,7 @@ class ProcessCleaner:
         if "damaged" in head:
             assert self._job is not None
             base_offset, position, offset, reason = head["damaged"]
-            segment = Segment(_Elsewhere(), self._job.directory, base_offset, created_ms=0)
+            segment = Segment(_StubDisk(), self._job.directory, base_offset, created_ms=0)
             raise DamagedBatch(segment, position, offset, reason)
         return done_of(head, rest)
 
@@ -64,7 +66,8 @@ class ProcessCleaner:
 
         Runs on the worker's thread, which may have started the process just before.
         """
-        process, self._process = self._process, None
+        process = self._process
+        self._process = None
         if process is not None:
             process.kill()
             process.wait()
@@ -81,7 +84,7 @@ class ProcessCleaner:
         try:
             if self._pending is not None:
                 (job, bytes_per_s), self._pending = self._pending, None
-                self._process = self._process or self._spawned()
+                self._process = self._process or self._spawn_process()
                 assert self._process.stdin is not None
                 write_frame(self._process.stdin, job_head(job, bytes_per_s))
             process = self._process
@@ -91,7 +94,7 @@ class ProcessCleaner:
         except (Closed, OSError, ValueError) as error:
             raise CleaningFailed(f"the compacting process ended: {error!r}") from error
 
-    def _spawned(self) -> subprocess.Popen[bytes]:
+    def _spawn_process(self) -> subprocess.Popen[bytes]:
         # A plain start of a program (vfork and exec). A fork that continues in Python would not work after gRPC has run.
         return subprocess.Popen(
             [sys.executable, "-m", MODULE, os.path.abspath(self._root)],
@@ -101,7 +104,7 @@ class ProcessCleaner:
         )
 
 
-class _Elsewhere:
+class _StubDisk:
     """A stub disk for a `Segment` that only names a file in an error, and never opens it."""
 
     def open(self, path: str) -> DiskFile:

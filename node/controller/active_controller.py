@@ -83,7 +83,7 @@ class ActiveController:
         self._controller: Controller | None = None
         self._in_flight: dict[asyncio.Future[int], None] = {}  # proposals without an outcome; each resolves to its log index
         self._last: asyncio.Future[int] | None = None  # the newest of them; later replies wait for it
-        self._part: asyncio.Future[int] | None = None  # the proposal of the newest part of a large failover
+        self._sweep_proposal: asyncio.Future[int] | None = None  # the proposal of the newest part of a large failover
         self._timer: asyncio.TimerHandle | None = None
 
     @property
@@ -112,12 +112,12 @@ class ActiveController:
 
         Raises ClusterError, including NOT_CONTROLLER.
         """
-        known: dict[str, set[str] | ClusterError] = {}
+        features_by_topic: dict[str, set[str] | ClusterError] = {}
         while True:
             try:
-                decision = self._ready().decide(request, self._clock.now(), known)
+                decision = self._require_controller().decide(request, self._clock.now(), features_by_topic)
             except StateNeeded as needed:
-                known |= await self._states.read(needed.topics)
+                features_by_topic |= await self._states.read(needed.topics)
             else:
                 return await self._commit(decision, is_urgent=not self._note_heartbeat(request))
 
@@ -143,7 +143,7 @@ class ActiveController:
 
     # --- committing
 
-    def _ready(self) -> Controller:
+    def _require_controller(self) -> Controller:
         """Return the controller's core. Raises ClusterError if this node is not active, or too many proposals are in flight."""
         if self._controller is None:
             raise ClusterError(ErrorCode.not_controller, "this node is not the active controller")
@@ -158,7 +158,8 @@ class ActiveController:
         """
         if not isinstance(request, BrokerHeartbeat):
             return False
-        node_id, now = request.node_id, self._clock.now()
+        node_id = request.node_id
+        now = self._clock.now()
         is_punctual = now - self._heartbeat_at.get(node_id, -NEVER) < self._punctual_s
         self._heartbeat_at[node_id] = now
         return is_punctual and not request.want_shutdown and self._cluster.image.is_live(node_id)
@@ -169,12 +170,12 @@ class ActiveController:
             command = self._command(decision)
             self._check_size(command)
             self._last = self._propose(command)
-        last = self._last
+        last_proposal = self._last
         if not decision.records:
             # Without a commit, nothing proves that this node still leads. After a pause it would confirm sessions that
             # another controller has ended.
             await self._confirm_leadership(is_urgent=is_urgent)
-        index = await shielded(last) if last is not None else self._cluster.image.index
+        index = await shielded(last_proposal) if last_proposal is not None else self._cluster.image.index
         return Answer(decision.reply, index)
 
     def _command(self, decision: Decision) -> bytes:
@@ -228,7 +229,7 @@ class ActiveController:
                 self._last = None
             if self._controller is None and not self._in_flight:
                 self._reload()
-            elif self._part not in self._in_flight:
+            elif self._sweep_proposal not in self._in_flight:
                 self._continue_sweep()
 
         self._quorum.propose(command, done, term=self._term)
@@ -237,7 +238,7 @@ class ActiveController:
     def _continue_sweep(self) -> None:
         """Propose the next part of a large failover, if there is one."""
         if self._controller is not None and (decision := self._controller.continue_sweep()).records:
-            self._last = self._part = self._propose(self._command(decision))
+            self._last = self._sweep_proposal = self._propose(self._command(decision))
 
     def _drop(self) -> None:
         """Discard the speculative image, and fail all requests that wait for its proposals."""
@@ -255,11 +256,11 @@ class ActiveController:
         if self._term is None:
             return
         self._controller = Controller(self._cluster.image, now=self._clock.now(), config=self._config, new_uuid=self._new_uuid)
-        self._arm()
+        self._arm_timer()
 
     # --- time
 
-    def _arm(self) -> None:
+    def _arm_timer(self) -> None:
         assert self._controller is not None
         delay = max(0.01, min(1.0, self._controller.next_deadline() - self._clock.now()))
         self._timer = asyncio.get_running_loop().call_later(delay, self._on_due, self._clock.now() + delay)
@@ -282,7 +283,7 @@ class ActiveController:
             # At once, not in a task: another term could have begun before its first step.
             self._last = self._propose(self._command(decision))
         if self._controller is not None:
-            self._arm()
+            self._arm_timer()
 
 
 def _fail(committed: asyncio.Future[int]) -> None:

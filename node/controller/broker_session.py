@@ -86,7 +86,7 @@ class BrokerSession:
         self._interval_s = heartbeat_interval_s
         self._timeout_s = session_timeout_s
         self._confirmed_at = float("-inf")  # when the last confirmed heartbeat was sent; the session timeout counts from here
-        self._was_held = False  # a controller has answered since the last session ended
+        self._was_answered = False  # a controller has answered since the last session ended
         self._wake = asyncio.Event()
         self._task: asyncio.Task[None] | None = None
         self._registered_level = -1  # the cluster's level at the last registration
@@ -147,8 +147,10 @@ class BrokerSession:
             raise
         except PeerGone as error:
             # Without a controller there are many attempts, and each would be a line.
-            logger.log(logging.INFO if self._was_held else logging.DEBUG, "session with controller %d ended: %s", target, error)
-            self._was_held = False
+            logger.log(
+                logging.INFO if self._was_answered else logging.DEBUG, "session with controller %d ended: %s", target, error
+            )
+            self._was_answered = False
             self._controller.on_wrong_target(target)
             raise
         except ClusterError as error:
@@ -220,7 +222,7 @@ class BrokerSession:
     async def _take(self, answer: Answer, sent_at: float) -> None:
         """Handle the answer to a heartbeat: wait for the metadata that it names, then renew the session and note any fencing."""
         assert isinstance(answer.reply, BrokerHeartbeatReply)
-        self._was_held = True
+        self._was_answered = True
         if answer.reply.fenced:
             self._on_fenced(True)
             if self.services and not self._has_applied_answer():
@@ -308,7 +310,8 @@ class BrokerSession:
 
 
 def registration_of(config: NodeConfig, *, incarnation_id: UUID, storage_id: UUID, levels: Levels = SUPPORTED) -> RegisterBroker:
-    kafka, peer = config.kafka_address, config.peer_address
+    kafka = config.kafka_address
+    peer = config.peer_address
     return RegisterBroker(
         node_id=config.node_id,
         incarnation_id=incarnation_id,
@@ -317,6 +320,8 @@ def registration_of(config: NodeConfig, *, incarnation_id: UUID, storage_id: UUI
         peer=Endpoint(peer.host, peer.port),
         rack=config.rack or None,
         levels=levels,
-        listeners=tuple(Listener(one.name, one.advertised.host, one.advertised.port) for one in config.listeners),
+        listeners=tuple(
+            Listener(listener.name, listener.advertised.host, listener.advertised.port) for listener in config.listeners
+        ),
         host=config.host or None,
     )

@@ -24,7 +24,8 @@ class NotLeader(Exception):
 def encode_change(change: VoterChange, timeout_s: float) -> bytes:
     message = pb.VoterChange(node_id=change.node_id, timeout_ms=round(timeout_s * 1000), storage_id=change.storage)
     if isinstance(change, UpdateVoter):
-        message.kind, message.address = message.UPDATE, change.address
+        message.kind = message.UPDATE
+        message.address = change.address
     else:
         message.kind = message.ADD if isinstance(change, AddVoter) else message.REMOVE
     return message.SerializeToString()

@@ -34,7 +34,8 @@ class ClusterView:
 
     def publish(self, image: Image, records: tuple[Record, ...] | None) -> None:
         """Make `image` the node's current image, and notify subscribers and waiting tasks."""
-        old, self.image = self.image, image
+        old = self.image
+        self.image = image
         self.history.on_image(old, image, records)
         for subscriber in self._subscribers:
             subscriber(old, image, records)
@@ -61,5 +62,6 @@ class ClusterView:
         await wait_at_most(self._changed, timeout_s)
 
     def _wake(self) -> None:
-        changed, self._changed = self._changed, asyncio.Event()
+        changed = self._changed
+        self._changed = asyncio.Event()
         changed.set()

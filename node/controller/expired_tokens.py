@@ -27,7 +27,7 @@ async def remove_expired_tokens(controller: ActiveController, cluster: ClusterVi
         await sleep(CHECK_EVERY_S)
         if not controller.is_active:
             continue
-        if found := expired(cluster.image.access.tokens, clock.wall_ms())[:AT_ONCE_MAX]:
+        if expired_tokens := expired(cluster.image.access.tokens, clock.wall_ms())[:AT_ONCE_MAX]:
             with suppress(ClusterError):  # the next active controller removes them
-                await controller.submit(DeleteTokens(tuple(found)))
-                logger.info("removed %d expired delegation tokens", len(found))
+                await controller.submit(DeleteTokens(tuple(expired_tokens)))
+                logger.info("removed %d expired delegation tokens", len(expired_tokens))

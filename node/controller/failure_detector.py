@@ -28,29 +28,32 @@ class FailureDetector:
     def __init__(self, cluster: ClusterView, peers: Peers) -> None:
         self._cluster = cluster
         self._peers = peers
-        self._until: dict[NodeId, float] = {}  # when the suspicion of each node ends, by the loop's time
+        self._suspected_until: dict[NodeId, float] = {}  # when the suspicion of each node ends, by the loop's time
 
     async def examine(self, node_id: NodeId) -> bool:
         """Suspect a node whose connection has broken, probe its port, and return whether its process has ended."""
-        self._until[node_id] = asyncio.get_running_loop().time() + SUSPICION_S
+        self._suspected_until[node_id] = asyncio.get_running_loop().time() + SUSPICION_S
         for _ in range(PROBES):  # a dying process closes its sockets one by one
             if await self._peers.is_refused(node_id):
                 return True
             await sleep(PROBE_PAUSE_S)
-        self._until.pop(node_id, None)
+        self._suspected_until.pop(node_id, None)
         return False
 
     async def settled(self) -> None:
         """Wait until no node is suspected any more: each is fenced, has responded, or its suspicion has expired."""
-        while (deadline := self._pending()) is not None:
-            await self._cluster.wait_for_change(min(deadline, PROBE_PAUSE_S))  # a probe can end a suspicion, too
+        while (left_s := self._suspicion_left_s()) is not None:
+            await self._cluster.wait_for_change(min(left_s, PROBE_PAUSE_S))  # a probe can end a suspicion, too
 
     @property
     def has_suspects(self) -> bool:
-        return self._pending() is not None
+        return self._suspicion_left_s() is not None
 
-    def _pending(self) -> float | None:
+    def _suspicion_left_s(self) -> float | None:
         """Drop the suspicions that have ended, and return the seconds until the last one ends; None if there is none."""
-        now, image = asyncio.get_running_loop().time(), self._cluster.image
-        self._until = {node: until for node, until in self._until.items() if until > now and image.is_live(node)}
-        return max(self._until.values()) - now if self._until else None
+        now = asyncio.get_running_loop().time()
+        image = self._cluster.image
+        self._suspected_until = {
+            node: until for node, until in self._suspected_until.items() if until > now and image.is_live(node)
+        }
+        return max(self._suspected_until.values()) - now if self._suspected_until else None

@@ -41,16 +41,17 @@ def parse_users(texts: Iterable[str]) -> AlterCredentials:
 
 
 def _parse_user(text: str) -> CredentialChange:
-    found = USER.fullmatch(text.strip())
-    if found is None or found["mechanism"] not in SCRAM:
+    user_match = USER.fullmatch(text.strip())
+    if user_match is None or user_match["mechanism"] not in SCRAM:
         raise ValueError("--add-scram expects SCRAM-SHA-512=[name=NAME,password=PASSWORD], or the same with SCRAM-SHA-256")
-    fields = {name: value.strip('"') for name, value in FIELD.findall(found["fields"])}
+    fields = {name: value.strip('"') for name, value in FIELD.findall(user_match["fields"])}
     for name in fields:
         if name not in KNOWN:
             raise ValueError(f"--add-scram has the unknown field {name!r}; known are {', '.join(KNOWN)}")
     if not fields.get("name") or sum(name in fields for name in PASSWORDS) != 1:
         raise ValueError(f"--add-scram needs a name and one of {', '.join(PASSWORDS)}")
-    mechanism, iterations = SCRAM[found["mechanism"]], int(fields.get("iterations", ITERATIONS))
+    mechanism = SCRAM[user_match["mechanism"]]
+    iterations = int(fields.get("iterations", ITERATIONS))
     if not ITERATIONS_MIN <= iterations <= ITERATIONS_MAX:
         raise ValueError(f"--add-scram has {iterations} iterations; allowed are {ITERATIONS_MIN} to {ITERATIONS_MAX}")
     salt = base64.b64decode(fields["salt"], validate=True) if fields.get("salt") else secrets.token_bytes(SALT_BYTES)
@@ -62,10 +63,10 @@ def _parse_user(text: str) -> CredentialChange:
 
 def _salted_password(fields: dict[str, str], mechanism: ScramMechanism, salt: bytes, iterations: int) -> bytes:
     if "saltedpassword" in fields:
-        given = base64.b64decode(fields["saltedpassword"], validate=True)
-        if len(given) != digest_bytes(mechanism) or not fields.get("salt"):
+        salted_password = base64.b64decode(fields["saltedpassword"], validate=True)
+        if len(salted_password) != digest_bytes(mechanism) or not fields.get("salt"):
             raise ValueError(f"--add-scram needs a salt, and a saltedpassword of {digest_bytes(mechanism)} bytes in base64")
-        return given
+        return salted_password
     password = _password(fields)
     if not password:
         raise ValueError(f"--add-scram has an empty password for {fields['name']!r}")

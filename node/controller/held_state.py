@@ -32,7 +32,10 @@ class StateRequests:
 
         `features_in` returns the features with data in a partition, or None if this node does not lead it.
         """
-        self._node_id, self._cluster, self._peers, self._features_in = node_id, cluster, peers, features_in
+        self._node_id = node_id
+        self._cluster = cluster
+        self._peers = peers
+        self._features_in = features_in
         peers.serve_call(METHOD, self._on_call)
 
     async def read(self, topics: Sequence[str]) -> dict[str, set[str] | ClusterError]:
@@ -40,7 +43,8 @@ class StateRequests:
 
         A topic gets an error instead if the leader of one of its partitions does not respond.
         """
-        image, found = self._cluster.image, {topic: set[str]() for topic in topics}
+        image = self._cluster.image
+        features_by_topic = {topic: set[str]() for topic in topics}
         leaders = {
             (topic, index): state.leader
             for topic in topics
@@ -49,12 +53,14 @@ class StateRequests:
         }
         question = pb.StateQuestion(index=image.index, topics=topics).SerializeToString()
         node_ids = sorted(set(leaders.values()) - {NO_LEADER})
-        for node_id, answer in zip(node_ids, await asyncio.gather(*(self._call(one, question) for one in node_ids)), strict=True):
-            for held in answer.partitions:
-                if leaders.get((held.topic, held.partition)) == node_id:
-                    del leaders[held.topic, held.partition]
-                    found[held.topic].update(held.features)
-        return {**found, **{topic: _unreported(topic, index) for topic, index in sorted(leaders, reverse=True)}}
+        for node_id, answer in zip(
+            node_ids, await asyncio.gather(*(self._call(leader, question) for leader in node_ids)), strict=True
+        ):
+            for reported in answer.partitions:
+                if leaders.get((reported.topic, reported.partition)) == node_id:
+                    del leaders[reported.topic, reported.partition]
+                    features_by_topic[reported.topic].update(reported.features)
+        return {**features_by_topic, **{topic: _unreported(topic, index) for topic, index in sorted(leaders, reverse=True)}}
 
     async def _call(self, node_id: NodeId, question: bytes) -> pb.HeldStates:
         if node_id == self._node_id:
@@ -65,11 +71,13 @@ class StateRequests:
             return pb.HeldStates()
 
     async def _on_call(self, _source: NodeId, request: bytes) -> bytes:
-        question, answer = parsed(pb.StateQuestion, request), pb.HeldStates()
+        question = parsed(pb.StateQuestion, request)
+        answer = pb.HeldStates()
         if await self._cluster.wait_until(lambda image: image.index >= question.index, IMAGE_TIMEOUT_S):
             for topic in filter(None, map(self._cluster.image.topic, question.topics)):
                 for index, state in topic.partitions.items():
-                    if (features := self._features_in(state)) is not None:
+                    features = self._features_in(state)
+                    if features is not None:
                         answer.partitions.add(topic=topic.name, partition=index, features=features)
         return answer.SerializeToString()
 

@@ -52,9 +52,13 @@ class IgnoredRules:
     def on_image(self, _old: Image, image: Image, _records: tuple[Record, ...] | None) -> None:
         if self._is_checked:
             self._warn(image)
-        elif (own := image.broker(self._config.node_id)) is not None:
-            earlier = [one for one in self._registrations if one.incarnation_id != own.incarnation_id]
-            self._registrations = [*earlier[-1:], own]
+        elif (own_registration := image.broker(self._config.node_id)) is not None:
+            earlier = [
+                registration
+                for registration in self._registrations
+                if registration.incarnation_id != own_registration.incarnation_id
+            ]
+            self._registrations = [*earlier[-1:], own_registration]
 
     def check(self, image: Image) -> str | None:
         """Return the reason why the node must not serve clients, or None. `image` is the first one that is current."""

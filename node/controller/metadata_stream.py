@@ -73,7 +73,8 @@ class MetadataPublisher:
     def _on_image(self, old: Image, image: Image, records: tuple[Record, ...] | None) -> None:
         self._snapshot = None
         if records is None:
-            self._recent, self._recent_records = deque(), 0
+            self._recent = deque()
+            self._recent_records = 0
         else:
             self._recent.append(_Change(old.index, image.index, image.time_ms, records))
             self._recent_records += len(records)
@@ -105,9 +106,9 @@ class MetadataPublisher:
         with suppress(PeerGone):
             await self._serve(stream, parsed(pb.MetadataIndex, await stream.receive()).index)
 
-    async def _serve(self, stream: PeerStream, held_index: int = NO_IMAGE) -> None:
+    async def _serve(self, stream: PeerStream, observer_index: int = NO_IMAGE) -> None:
         """Send metadata updates to one observer until it disconnects or is too far behind. The observer then connects again."""
-        queue = deque(self._updates_after(held_index))
+        queue = deque(self._updates_after(observer_index))
         if self._addresses.logged:
             queue.append(_voters(self._addresses))
         wake = asyncio.Event()
@@ -134,7 +135,7 @@ class MetadataObserver:
 
     def __init__(self, machine: MetadataMachine, addresses: VoterAddresses, peers: Peers, tasks: Tasks) -> None:
         self._tasks = tasks
-        self._turn = self._answered_turn = -1  # numbers of the last connection attempt, and of the last with a message
+        self._attempt = self._answered_attempt = -1  # numbers of the last connection attempt, and of the last with a message
         self._machine = machine
         self._addresses = addresses
         self._peers = peers
@@ -159,7 +160,7 @@ class MetadataObserver:
 
         That source may be dead, or disconnected from the quorum. Nothing happens before the first snapshot has arrived.
         """
-        is_first_snapshot_due = self._answered_turn < 0  # it can be large
+        is_first_snapshot_due = self._answered_attempt < 0  # it can be large
         if self._stream is not None and self._stream.node_id != voter and not is_first_snapshot_due:
             self._preferred = voter
             await self._stream.close()
@@ -171,10 +172,10 @@ class MetadataObserver:
 
     async def _connect_to_next(self) -> tuple[PeerStream, bool]:
         """Connect to another voter at each attempt. Returns the stream, and whether it resumes. Raises PeerGone."""
-        self._turn += 1
+        self._attempt += 1
         voters = self._addresses.voters
         # If no voter resumes, the level may have been lowered meanwhile, and the voters may run an older version.
-        resumes = self._machine.image.level >= ONLY_CHANGES and self._turn - self._answered_turn <= len(voters)
+        resumes = self._machine.image.level >= ONLY_CHANGES and self._attempt - self._answered_attempt <= len(voters)
         self._voter = voter_after(self._voter, voters) if self._preferred is None else self._preferred
         self._preferred = None
         return await self._peers.connect(self._voter, RESUME if resumes else SERVICE, CONNECT_TIMEOUT_S), resumes
@@ -187,7 +188,7 @@ class MetadataObserver:
             while True:
                 async with asyncio.timeout(SILENCE_S):
                     message = await stream.receive()
-                self._answered_turn = self._turn
+                self._answered_attempt = self._attempt
                 was_slow = self._machine.image.is_on_probation(stream.node_id)
                 self._apply(message)
                 if self._machine.image.is_on_probation(stream.node_id) and not was_slow:
@@ -199,13 +200,14 @@ class MetadataObserver:
             await stream.close()
 
     def _apply(self, message: bytes) -> None:
-        update, held = parsed(pb.MetadataUpdate, message), self._machine.image.index
+        update = parsed(pb.MetadataUpdate, message)
+        own_index = self._machine.image.index
         match update.WhichOneof("content"):
-            case "snapshot" if update.index > held:
+            case "snapshot" if update.index > own_index:
                 self._machine.restore(update.index, update.snapshot)
-            case "snapshot" if update.index < held:  # a voter that is behind must not set this node back
-                raise PeerGone(f"the voter is at {update.index}, behind our {held}")
-            case "records" if update.index > held:
+            case "snapshot" if update.index < own_index:  # a voter that is behind must not set this node back
+                raise PeerGone(f"the voter is at {update.index}, behind our {own_index}")
+            case "records" if update.index > own_index:
                 self._machine.apply(update.index, 0, update.records)
             case "voters":
                 self._apply_voters(update.voters)
@@ -223,8 +225,8 @@ class MetadataObserver:
 
 
 def _voters(addresses: VoterAddresses) -> bytes:
-    known = {voter: address for voter in addresses.voters if (address := addresses.of(voter)) is not None}
-    return pb.MetadataUpdate(voters=addresses_message(known)).SerializeToString()
+    voter_addresses = {voter: address for voter in addresses.voters if (address := addresses.of(voter)) is not None}
+    return pb.MetadataUpdate(voters=addresses_message(voter_addresses)).SerializeToString()
 
 
 def _snapshot(image: Image) -> bytes:

@@ -59,10 +59,12 @@ class QuorumEvents:
         """Record a committed change of the voters, or of their addresses, in the cluster's history of events."""
         if before is None:  # the first leader of a cluster names the voters that have elected it
             return
-        old, new = (one.voter_ids or tuple(voter for voter, _ in one.voters) for one in (before, after))
-        moved = tuple(pair for pair in after.addresses if pair not in before.addresses and pair[0] in old)
-        if old != new or moved:
-            change = Voters(old, new, moved)
+        old_voters, new_voters = (
+            admitted.voter_ids or tuple(voter for voter, _ in admitted.voters) for admitted in (before, after)
+        )
+        moved = tuple(pair for pair in after.addresses if pair not in before.addresses and pair[0] in old_voters)
+        if old_voters != new_voters or moved:
+            change = Voters(old_voters, new_voters, moved)
             self._deliver(lambda: self._cluster.history.on_voters(index, time_ms, self._cluster.image, change))
 
     def on_leader(self, leader: NodeId | None, term: Term) -> None:

@@ -93,7 +93,7 @@ class QuorumView:
 
     async def state(self, *, timeout_s: float) -> QuorumState:
         """Fetch the state of the quorum from its leader. Raises REQUEST_TIMED_OUT if no leader was found in time."""
-        return await self._answered(self._request_state, timeout_s=timeout_s)
+        return await self._retry_until_answered(self._request_state, timeout_s=timeout_s)
 
     async def change(self, change: VoterChange, *, timeout_s: float) -> None:
         """Add, remove or update a voter, and wait until the change is committed.
@@ -101,11 +101,11 @@ class QuorumView:
         Raises ClusterError with the reason if it is not.
         """
         request = partial(self._request_change, change, timeout_s)
-        outcome, reason = await self._answered(request, timeout_s=timeout_s + CALL_TIMEOUT_S)
+        outcome, reason = await self._retry_until_answered(request, timeout_s=timeout_s + CALL_TIMEOUT_S)
         if outcome is not ChangeOutcome.COMMITTED:
             raise ClusterError(CODES[outcome], reason)
 
-    async def _answered(self, request: Callable[[], Awaitable[Answer]], *, timeout_s: float) -> Answer:
+    async def _retry_until_answered(self, request: Callable[[], Awaitable[Answer]], *, timeout_s: float) -> Answer:
         """Repeat `request` until the quorum's leader answers, and return the answer. Raises REQUEST_TIMED_OUT."""
         retry = until_answered((NotLeader, PeerGone), pause_s=RETRY_PAUSE_S, sleep=self._cluster.wait_for_change)
         try:
@@ -152,9 +152,9 @@ class QuorumView:
         if isinstance(change, AddVoter) and has_addresses and (address := self.addresses.of(change.node_id)) is not None:
             change = replace(change, address=str(address))
         if isinstance(change, UpdateVoter):
-            lack = await self.addresses.probe(change.node_id, change.address) if has_addresses else NO_ADDRESSES
-            if lack is not None:
-                return encode_outcome(ChangeOutcome.REFUSED, lack)
+            refusal = await self.addresses.probe(change.node_id, change.address) if has_addresses else NO_ADDRESSES
+            if refusal is not None:
+                return encode_outcome(ChangeOutcome.REFUSED, refusal)
         answered: asyncio.Future[bytes] = asyncio.get_running_loop().create_future()
 
         def done(outcome: ChangeOutcome, reason: str) -> None:
@@ -198,7 +198,10 @@ def read_state(data: bytes) -> QuorumState:
     if not state.members:
         raise NotLeader
     try:
-        voters = tuple(VoterState(one.node_id, one.last_index, UUID(bytes=one.storage_id), one.is_voter) for one in state.members)
+        voters = tuple(
+            VoterState(member.node_id, member.last_index, UUID(bytes=member.storage_id), member.is_voter)
+            for member in state.members
+        )
     except ValueError as error:
         raise PeerGone(f"{len(data)} bytes that are no answer: {error}") from error
     return QuorumState(state.leader, state.term, state.commit_index, voters)

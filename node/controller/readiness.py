@@ -52,7 +52,7 @@ class Readiness:
             self._behind.pop()
         if not self._behind:
             partitions = ((name, number) for name, topic in image.topics.items() for number in topic.partitions)
-            self._behind = [one for one in partitions if self._is_behind(image, *one)]
+            self._behind = [tp for tp in partitions if self._is_behind(image, *tp)]
         return self._behind[-1] if self._behind else None
 
     def _is_behind(self, image: Image, topic: str, number: int) -> bool:

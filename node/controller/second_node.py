@@ -88,16 +88,17 @@ class SecondNodeCheck:
         async with AsyncExitStack() as stack:
             requests = [await stack.enter_async_context(beside(self._address_at(*voter), IDENTITY)) for voter in voters.items()]
             for request in asyncio.as_completed(requests):
-                if (address := await request) is not None:
+                address = await request
+                if address is not None:
                     return address
         return None
 
     async def _address_at(self, voter: NodeId, address: Address) -> Address | None:
         try:
-            found = (await self._request(voter, address)).registered
+            registered = (await self._request(voter, address)).registered
         except PeerGone:
             return None
-        return Address(found.host, found.port) if found.host else None
+        return Address(registered.host, registered.port) if registered.host else None
 
     async def _is_taken(self, address: Address) -> bool:
         """Return whether another process responds at `address` with this node's id."""

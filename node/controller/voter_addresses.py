@@ -63,7 +63,9 @@ class VoterAddresses:
         peers: Peers,
         kept: Mapping[NodeId, Address] = MappingProxyType({}),
     ) -> None:
-        self._node_id, self._own, self._peers = node_id, own, peers
+        self._node_id = node_id
+        self._own = own
+        self._peers = peers
         self._configured = dict(configured)
         self._voters: tuple[int, ...] = tuple(configured)
         self._contacts: tuple[NodeId, ...] = ()  # the nodes that may be voters; a search can add to those of the log
@@ -72,7 +74,7 @@ class VoterAddresses:
         self.on_logged: Callable[[], None] = lambda: None
         self._registered: dict[int, Address] = {}  # from the brokers' registrations in the image
         self._announced: dict[int, Address] = {}  # sent by each node itself
-        self._found: dict[int, Address] = dict(kept)  # named by other nodes during a search
+        self._named_by_others: dict[int, Address] = dict(kept)  # named by other nodes during a search
         self._used: dict[int, Address] = {}  # the address to which `Peers` connects now
         self._absent: tuple[NodeId, ...] = ()  # brokers that are fenced
         self._has_leader = False
@@ -82,7 +84,7 @@ class VoterAddresses:
 
     def start(self) -> None:
         self._peers.serve_call(METHOD, self._on_call)
-        self._use_best({*self._configured, *self._found})
+        self._use_best({*self._configured, *self._named_by_others})
 
     def of(self, node_id: NodeId) -> Address | None:
         """Return the address at which the node listens for other nodes, or None if it is unknown."""
@@ -109,24 +111,25 @@ class VoterAddresses:
     def on_voters(self, voters: Sequence[NodeId], addresses: Mapping[NodeId, str]) -> None:
         """Adopt the new voters and addresses that the metadata log names."""
         logger.info("the voters of the metadata quorum are %s", ", ".join(map(str, sorted(voters))))
-        before, self.logged = self.logged, {node: parse_address("address", text) for node, text in addresses.items()}
-        gone = set(self._voters) - set(voters)
+        logged_before = self.logged
+        self.logged = {node: parse_address("address", text) for node, text in addresses.items()}
+        removed_voters = set(self._voters) - set(voters)
         self._voters = tuple(voters)
-        self._use_best({*self.logged, *before, *gone})
-        self._contact(voters)
-        if self.logged or before:
+        self._use_best({*self.logged, *logged_before, *removed_voters})
+        self._set_contacts(voters)
+        if self.logged or logged_before:
             self.on_logged()
 
     def _use_best(self, nodes: Iterable[NodeId]) -> None:
         for node_id in nodes:
-            if known := self._known(node_id):
-                self._use(node_id, known[0])
+            if addresses := self._known_addresses(node_id):
+                self._use(node_id, addresses[0])
 
-    def _known(self, node_id: NodeId) -> list[Address]:
+    def _known_addresses(self, node_id: NodeId) -> list[Address]:
         """Return all known addresses of the node, the most reliable one first."""
         is_fresh = self._has_leader or node_id not in self._voters  # otherwise the image may be older than the configuration
         by_others = (self._registered, self._configured) if is_fresh else (self._configured, self._registered)
-        sources = (self.logged, *by_others, self._announced, self._found)
+        sources = (self.logged, *by_others, self._announced, self._named_by_others)
         return list(dict.fromkeys(source[node_id] for source in sources if node_id in source))
 
     def _use(self, node_id: NodeId, address: Address) -> None:
@@ -157,10 +160,11 @@ class VoterAddresses:
 
     def notify_of_voters(self, *contact: OnVoters) -> None:
         """Register callbacks that receive the nodes that may be voters, now and whenever they change."""
-        self._on_contacts, self._contacts = contact, ()
-        self._contact(self._voters)
+        self._on_contacts = contact
+        self._contacts = ()
+        self._set_contacts(self._voters)
 
-    def _contact(self, voters: Iterable[NodeId]) -> None:
+    def _set_contacts(self, voters: Iterable[NodeId]) -> None:
         """Pass the nodes that may be voters to the registered callbacks, if they have changed."""
         contacts = tuple(sorted(voters))
         if contacts != self._contacts:
@@ -174,7 +178,7 @@ class VoterAddresses:
             await sleep(SEARCH_EVERY_S)
             self._has_leader = reaches(leader())
             if self._has_leader:
-                self._contact(self._voters)  # what the search has added may be old
+                self._set_contacts(self._voters)  # what the search has added may be old
                 if self._is_misplaced:
                     await self._register(register)
                 self._is_settled |= self._node_id in self._voters
@@ -189,10 +193,11 @@ class VoterAddresses:
 
     def _use_another(self, node_id: NodeId, *, is_lost: bool) -> None:
         """Switch to the node's next known address if `is_lost` (no leader is reachable), otherwise to its most reliable one."""
-        known, used = self._known(node_id), self._used.get(node_id)
-        if known:
-            place = known.index(used) + 1 if is_lost and used in known else 0
-            self._use(node_id, known[place % len(known)])
+        addresses = self._known_addresses(node_id)
+        used = self._used.get(node_id)
+        if addresses:
+            index = addresses.index(used) + 1 if is_lost and used in addresses else 0
+            self._use(node_id, addresses[index % len(addresses)])
 
     async def _fetch_voters(self) -> None:
         """Request the voters and their addresses from the known nodes, one after the other.
@@ -203,17 +208,17 @@ class VoterAddresses:
         others = {*self._registered, *self._announced} - voters - {self._node_id}  # all known voters may have moved
         named: set[NodeId] = set()
         for node_id in (*sorted(voters), *sorted(others)):
-            found = await self._exchange(node_id)
-            if found is None:
+            voter_addresses = await self._exchange(node_id)
+            if voter_addresses is None:
                 continue
-            self._found |= found
-            named |= found.keys()
-            self._use_best(node for node in found if node not in self._used)
+            self._named_by_others |= voter_addresses
+            named |= voter_addresses.keys()
+            self._use_best(node for node in voter_addresses if node not in self._used)
             # Both, because the other node may know less than our own log: only a leader knows who the voters are.
-            self._contact({*self._voters, *named})
+            self._set_contacts({*self._voters, *named})
             # No answer names a node that was removed. A voter that lacks the removal still needs it for an election.
             # A node that was made a voter while it moved is known elsewhere before its own log says that it is one.
-            if self._node_id in found and not (self._is_misplaced or self._is_known_elsewhere):
+            if self._node_id in voter_addresses and not (self._is_misplaced or self._is_known_elsewhere):
                 break
 
     async def _exchange(self, node_id: NodeId) -> dict[NodeId, Address] | None:
@@ -221,22 +226,25 @@ class VoterAddresses:
         try:
             own = pb.Address(host=self._own.host, port=self._own.port) if self._has_address else pb.Address()
             answer = await self._peers.call(node_id, METHOD, own.SerializeToString(), CALL_TIMEOUT_S)
-            found = read_addresses(parsed(pb.VoterAddresses, answer))
+            voter_addresses = read_addresses(parsed(pb.VoterAddresses, answer))
         except (PeerGone, ValueError) as error:
             logger.debug("node %d does not name the voters: %s", node_id, error)
             return None
-        self._is_known_elsewhere |= found.get(self._node_id, self._own) not in (self._own, self.logged.get(self._node_id))
-        return found
+        self._is_known_elsewhere |= voter_addresses.get(self._node_id, self._own) not in (
+            self._own,
+            self.logged.get(self._node_id),
+        )
+        return voter_addresses
 
     async def _on_call(self, source: NodeId, request: bytes) -> bytes:
-        known = {voter: address for voter in self._voters if (address := self.of(voter)) is not None}
-        if self._node_id in known and self._has_address:
-            known[self._node_id] = self._own  # the log may have an older one
+        voter_addresses = {voter: address for voter in self._voters if (address := self.of(voter)) is not None}
+        if self._node_id in voter_addresses and self._has_address:
+            voter_addresses[self._node_id] = self._own  # the log may have an older one
         if request:
             self._announced[source] = _read_address(parsed(pb.Address, request))
             if not self._reaches(source):  # otherwise the caller may be a second node with that id
                 self._use(source, self._announced[source])  # if it does not respond there, `_search` tries the others
-        return addresses_message(known).SerializeToString()
+        return addresses_message(voter_addresses).SerializeToString()
 
     # This node's own address.
 
@@ -252,8 +260,10 @@ class VoterAddresses:
         A voter that was added before level 2 is neither in the log nor in all configurations. The log is compared only once after
         the start, because an operator may give the voter another address later.
         """
-        known = self.logged.get(self._node_id, self._own if self._node_id in self._configured else None)
-        return self._node_id in self._voters and (self._is_known_elsewhere or (not self._is_settled and known != self._own))
+        published_address = self.logged.get(self._node_id, self._own if self._node_id in self._configured else None)
+        return self._node_id in self._voters and (
+            self._is_known_elsewhere or (not self._is_settled and published_address != self._own)
+        )
 
     async def _register(self, register: Register) -> None:
         self._is_known_elsewhere = False
@@ -282,7 +292,8 @@ class VoterAddresses:
             address.host.encode("idna")  # this node does not resolve its own name
         except (ConfigError, UnicodeError) as error:
             return str(error)
-        before, responds = self._used.get(node_id), False
+        address_before = self._used.get(node_id)
+        responds = False
         self._use(node_id, address)
         try:
             if node_id != self._node_id:
@@ -295,18 +306,18 @@ class VoterAddresses:
         except PeerGone as error:
             return f"{error}. Start it there first"
         finally:
-            if not responds and before is not None:
-                self._use(node_id, before)
+            if not responds and address_before is not None:
+                self._use(node_id, address_before)
         return None
 
     async def _refuse_taken(self, address: Address) -> None:
         """Check that no other known node responds at `address`. Raises PeerGone if one does."""
-        for other in [node for node, used in self._used.items() if used == address and node != self._node_id]:
+        for other_node in [node for node, used in self._used.items() if used == address and node != self._node_id]:
             try:
-                await (await self._peers.connect(other, SERVICE, CALL_TIMEOUT_S)).close()
+                await (await self._peers.connect(other_node, SERVICE, CALL_TIMEOUT_S)).close()
             except PeerGone:
                 continue  # it was there before
-            raise PeerGone(f"node {other} listens at {address}, not node {self._node_id}")
+            raise PeerGone(f"node {other_node} listens at {address}, not node {self._node_id}")
 
 
 def voter_after(node_id: NodeId, voters: Sequence[NodeId]) -> NodeId:
@@ -316,13 +327,13 @@ def voter_after(node_id: NodeId, voters: Sequence[NodeId]) -> NodeId:
 
 def addresses_message(known: Mapping[NodeId, Address]) -> pb.VoterAddresses:
     return pb.VoterAddresses(
-        voters=[{"node_id": node, "address": {"host": one.host, "port": one.port}} for node, one in known.items()]
+        voters=[{"node_id": node, "address": {"host": address.host, "port": address.port}} for node, address in known.items()]
     )
 
 
 def read_addresses(message: pb.VoterAddresses) -> dict[NodeId, Address]:
     """Decode a message into the address of each voter. Raises ValueError for an invalid address."""
-    return {one.node_id: _read_address(one.address) for one in message.voters}
+    return {voter.node_id: _read_address(voter.address) for voter in message.voters}
 
 
 def _read_address(message: pb.Address) -> Address:

@@ -134,7 +134,8 @@ class QuorumLink:
 
     async def _send_queue(self, peer: NodeId, stream: PeerStream) -> None:
         assert self._thread is not None
-        queue, wake = self._queues[peer], self._wakes[peer]
+        queue = self._queues[peer]
+        wake = self._wakes[peer]
         queue.clear()
         self._connected.add(peer)
         self._thread.on_peer_connected(peer)
@@ -150,7 +151,8 @@ class QuorumLink:
             self._on_gone(peer)
 
     async def _send_until(self, ended: "asyncio.Task[None]", peer: NodeId, stream: PeerStream) -> None:
-        queue, wake = self._queues[peer], self._wakes[peer]
+        queue = self._queues[peer]
+        wake = self._wakes[peer]
         try:
             while not ended.done():
                 while queue:

@@ -50,7 +50,9 @@ class Scans:
     """
 
     def __init__(self, effects: Effects, clock: Clock, cold_reads: ColdReads) -> None:
-        self._effects, self._clock, self._cold_reads = effects, clock, cold_reads
+        self._effects = effects
+        self._clock = clock
+        self._cold_reads = cold_reads
 
     def on(self, cold_reads: ColdReads) -> "Scans":
         """Return a copy that reads on the threads of `cold_reads`, for reads that must not delay followers and coordinators."""
@@ -94,13 +96,13 @@ class Scans:
         """Call `attempt` until it returns a result, and prefetch the data of each cache miss in between."""
         prefetched = Prefetched()
         try:
-            while isinstance(found := attempt(prefetched), CacheMiss):
-                if not await self._cold_reads.prefetch([found], prefetched):
+            while isinstance(result := attempt(prefetched), CacheMiss):
+                if not await self._cold_reads.prefetch([result], prefetched):
                     raise SlowRead(ErrorCode.offset_not_available, f"{partition.tp}: its records were not delivered in time")
         except ClusterError:
             self._effects.perform(partition)  # the read may have found damage
             raise
-        return found
+        return result
 
 
 class Scan(AsyncIterator[ReadResult]):
@@ -111,8 +113,11 @@ class Scan(AsyncIterator[ReadResult]):
     """
 
     def __init__(self, read: Callable[[Offset, int], Awaitable[ReadResult]], start: Offset, end: Offset, bytes_max: int) -> None:
-        self._read, self._end, self._bytes_max = read, end, bytes_max
-        self.offset, self.size = start, 0
+        self._read = read
+        self._end = end
+        self._bytes_max = bytes_max
+        self.offset = start
+        self.size = 0
 
     async def __anext__(self) -> ReadResult:
         if self.size:

@@ -27,18 +27,21 @@ class LevelledPeers:
     """
 
     def __init__(self, peers: Peers, level: Callable[[], int]) -> None:
-        self._peers, self._level = peers, level
+        self._peers = peers
+        self._level = level
 
     def serve_stream(self, service: str, handler: StreamHandler) -> None:
         assert service in STREAMS, f"proto/peers.proto does not declare {service}"
         self._peers.serve_stream(service, handler)
-        if (older := OLDER.get(service)) is not None:
+        older = OLDER.get(service)
+        if older is not None:
             self._peers.serve_stream(older.name, lambda stream: handler(_Translated(stream, older.response, older.request)))
 
     def serve_call(self, method: str, handler: CallHandler) -> None:
         assert method in CALLS, f"proto/peers.proto does not declare {method}"
         self._peers.serve_call(method, handler)
-        if (older := OLDER.get(method)) is not None:
+        older = OLDER.get(method)
+        if older is not None:
 
             async def translated(source: NodeId, request: bytes) -> bytes:
                 return _to_older(older.response, await handler(source, _from_older(older.request, request)))
@@ -69,7 +72,9 @@ class _Translated:
 
     def __init__(self, stream: PeerStream, sent: Format | None, received: Format | None) -> None:
         self.node_id = stream.node_id
-        self._stream, self._sent, self._received = stream, sent, received
+        self._stream = stream
+        self._sent = sent
+        self._received = received
 
     async def send(self, buffers: Sequence[Buffer]) -> None:
         await self._stream.send([_to_older(self._sent, b"".join(buffers))])

@@ -70,7 +70,7 @@ def _write_update(update: pb.MetadataUpdate) -> bytes:
     Addresses are sent as records with index 0, which observers of level 1 skip.
     """
     if update.HasField("voters"):
-        voters = {one.node_id: f"{one.address.host}:{one.address.port}" for one in update.voters.voters}
+        voters = {voter.node_id: f"{voter.address.host}:{voter.address.port}" for voter in update.voters.voters}
         return HEAD.pack(RECORDS, 0) + json.dumps(voters).encode()
     is_snapshot = update.HasField("snapshot")
     return HEAD.pack(SNAPSHOT if is_snapshot else RECORDS, update.index) + (update.snapshot if is_snapshot else update.records)
@@ -80,13 +80,14 @@ def _read_update(data: bytes) -> Message:
     (kind, index), body = HEAD.unpack_from(data), data[HEAD.size :]
     if kind == RECORDS and index == 0 and body:
         addresses = {node: parse_address("voter", address) for node, address in json.loads(body).items()}
-        return pb.MetadataUpdate(voters=_voters({node: (one.host, one.port) for node, one in addresses.items()}))
+        return pb.MetadataUpdate(voters=_voters({node: (address.host, address.port) for node, address in addresses.items()}))
     return pb.MetadataUpdate(index=index, snapshot=body if kind == SNAPSHOT else None, records=body if kind == RECORDS else None)
 
 
 def _write_quorum(state: pb.QuorumState) -> bytes:
     members = (
-        MEMBER.pack(one.node_id, one.last_index if one.is_voter else ~one.last_index, one.storage_id) for one in state.members
+        MEMBER.pack(member.node_id, member.last_index if member.is_voter else ~member.last_index, member.storage_id)
+        for member in state.members
     )
     return QUORUM.pack(state.leader, state.term, state.commit_index) + b"".join(members) if state.members else b""
 
@@ -130,12 +131,13 @@ def _voters(addresses: dict[str, Any]) -> pb.VoterAddresses:
 
 def _write_question(question: pb.TransactionQuestion) -> bytes:
     head = QUESTION.pack(question.is_adding, question.producer_id, question.producer_epoch)
-    partitions = [text(one.topic, flexible=True) + INT32.pack(one.partition) for one in question.partitions]
+    partitions = [text(tp.topic, flexible=True) + INT32.pack(tp.partition) for tp in question.partitions]
     return b"".join([head, text(question.transactional_id, flexible=True), count(len(partitions), flexible=True), *partitions])
 
 
 def _read_question(data: bytes) -> Message:
-    cursor, question = Cursor(data, items_max=RESPONSE_ITEMS_MAX), pb.TransactionQuestion()
+    cursor = Cursor(data, items_max=RESPONSE_ITEMS_MAX)
+    question = pb.TransactionQuestion()
     question.is_adding, question.producer_id, question.producer_epoch = cursor.unpack(QUESTION, "question")
     question.transactional_id = cursor.required_text(flexible=True, name="transactional id")
     for _ in range(cursor.count(flexible=True, item_bytes_min=5, name="partitions")):
@@ -146,21 +148,25 @@ def _read_question(data: bytes) -> Message:
 
 def _write_orders(message: pb.MarkerOrders) -> bytes:
     pieces = [count(len(message.orders), flexible=True)]
-    for one in message.orders:
-        head = ORDER.pack(one.producer_id, one.producer_epoch, one.is_commit, one.is_strict, one.coordinator_epoch, one.decision)
-        pieces += (head, count(len(one.targets), flexible=True))
-        pieces += (TARGET.pack(target.topic_id, target.partition, target.leader_epoch) for target in one.targets)
+    for order in message.orders:
+        head = ORDER.pack(
+            order.producer_id, order.producer_epoch, order.is_commit, order.is_strict, order.coordinator_epoch, order.decision
+        )
+        pieces += (head, count(len(order.targets), flexible=True))
+        pieces += (TARGET.pack(target.topic_id, target.partition, target.leader_epoch) for target in order.targets)
     return b"".join(pieces)
 
 
 def _read_orders(data: bytes) -> Message:
-    cursor, message = Cursor(data, items_max=RESPONSE_ITEMS_MAX), pb.MarkerOrders()
+    cursor = Cursor(data, items_max=RESPONSE_ITEMS_MAX)
+    message = pb.MarkerOrders()
     for _ in range(cursor.count(flexible=True, item_bytes_min=ORDER.size, name="markers")):
-        one, head = message.orders.add(), cursor.unpack(ORDER, "marker")
-        one.producer_id, one.producer_epoch, one.is_commit, one.is_strict, one.coordinator_epoch, one.decision = head
+        order = message.orders.add()
+        head = cursor.unpack(ORDER, "marker")
+        order.producer_id, order.producer_epoch, order.is_commit, order.is_strict, order.coordinator_epoch, order.decision = head
         for _ in range(cursor.count(flexible=True, item_bytes_min=TARGET.size, name="partitions")):
             topic_id, partition, leader_epoch = cursor.unpack(TARGET, "place")
-            one.targets.add(topic_id=topic_id, partition=partition, leader_epoch=leader_epoch)
+            order.targets.add(topic_id=topic_id, partition=partition, leader_epoch=leader_epoch)
     cursor.finish()
     return message
 
@@ -194,34 +200,40 @@ def _read_registry_answer(data: bytes) -> Message:
 
 
 ANSWERS = Format(pb.ControllerAnswer, _write_answer, _read_answer)
-INDEXES = Format(pb.MetadataIndex, lambda one: INDEX.pack(one.index), lambda data: pb.MetadataIndex(index=INDEX.unpack(data)[0]))
+INDEXES = Format(
+    pb.MetadataIndex, lambda position: INDEX.pack(position.index), lambda data: pb.MetadataIndex(index=INDEX.unpack(data)[0])
+)
 CODES = Format(
     pb.ErrorCodes,
-    lambda one: struct.pack(f">{len(one.codes)}h", *one.codes),
+    lambda error_codes: struct.pack(f">{len(error_codes.codes)}h", *error_codes.codes),
     lambda data: pb.ErrorCodes(codes=[code for (code,) in struct.iter_unpack(">h", data)]),
 )
 OWN_ADDRESS = Format(
     pb.Address,
-    lambda one: json.dumps([one.host, one.port]).encode() if one.host else b"",
+    lambda own_address: json.dumps([own_address.host, own_address.port]).encode() if own_address.host else b"",
     lambda data: _address(*json.loads(data or "[]")),
 )
 VOTERS = Format(
     pb.VoterAddresses,
-    lambda known: json.dumps({one.node_id: (one.address.host, one.address.port) for one in known.voters}).encode(),
+    lambda addresses: json.dumps(
+        {voter.node_id: (voter.address.host, voter.address.port) for voter in addresses.voters}
+    ).encode(),
     lambda data: _voters(json.loads(data)),
 )
 AUDIT_BATCH = Format(
     pb.ForwardedBatch,
-    lambda one: AUDIT.pack(one.partition, len(one.topic.encode())) + one.topic.encode() + one.batch,
+    lambda forwarded: AUDIT.pack(forwarded.partition, len(forwarded.topic.encode())) + forwarded.topic.encode() + forwarded.batch,
     _read_audit,
 )
 AUDIT_OUTCOME = Format(
     pb.AppendOutcome,
-    lambda one: struct.pack(">h", one.error_code),
+    lambda result: struct.pack(">h", result.error_code),
     lambda data: pb.AppendOutcome(error_code=struct.unpack(">h", data)[0], base_offset=-1),
 )
 REGISTRY_REQUEST = Format(
-    pb.RegistryRequest, lambda one: _with_head([one.method, one.path, one.query, one.takes_all], one.body), _read_registry_request
+    pb.RegistryRequest,
+    lambda request: _with_head([request.method, request.path, request.query, request.takes_all], request.body),
+    _read_registry_request,
 )
 
 OLDER = {
