@@ -328,11 +328,9 @@ class Replicas:
 
     async def _search_strays(self) -> None:
         self._disk.delete(DELETING_DIRECTORY)  # a crash may have interrupted a deletion
-        part_size, stray_keys, stray_directories = (
-            self._settings.handled_at_once_max,
-            list[PartitionKey](),
-            dict[str, PartitionKey](),
-        )
+        part_size = self._settings.handled_at_once_max
+        stray_keys = list[PartitionKey]()
+        stray_directories = dict[str, PartitionKey]()
         async for stored in InParts(stored_partitions(self._store), part_size):  # an empty log has no directory
             stray_keys += (key for key in stored if not self._is_in_use(key))
         async for listed in InParts(self._disk.list(LOGS_DIRECTORY), part_size):

@@ -382,9 +382,9 @@ class ReplicaSender:
 
     def _release(self) -> None:
         self._release_timer = None
-        held = self._held
+        throttled = self._held
         self._held = {}
-        for following in held:
+        for following in throttled:
             self._resume(following)
 
     def _resume(self, following: Following) -> None:
