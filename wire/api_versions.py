@@ -59,7 +59,7 @@ def encode_api_versions(
 
 
 def _features(version: int, features: Sequence[Feature], epoch: int) -> dict[str, object]:
-    # Older clients cannot read a least level of 0 (KAFKA-17492).
+    # Older clients cannot read a minimum level of 0 (KAFKA-17492).
     """Return the response fields that list the supported and the finalized features."""
     sent = [one for one in features if one.least > 0 or version >= ZERO_AS_LEAST_FROM]
     return {

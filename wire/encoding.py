@@ -97,7 +97,7 @@ class _Compiler:
 
         def encode(body: Body, write: Write) -> None:
             if not body.keys() <= known:
-                # A name of another version is dropped, but one of no version is a slip of ours.
+                # A field of another version is dropped, but a field that no version has is a bug.
                 raise EncodeError(f"{schema.name} has no field {', '.join(sorted(body.keys() - known))}")
             for step in steps:
                 step(body, write)

@@ -113,14 +113,14 @@ def _unframe(name: str, data: Buffer, bytes_max: int) -> Buffer:
     limit.
     """
     decompress_into = getattr(cramjam, name).decompress_into
-    # Text is often compressed to a tenth: a first room that is too small costs a second try, a much larger one its zeros.
+    # Text is often compressed to a tenth: a buffer that is too small costs a second try, and a large one must be zeroed.
     room_bytes = min(max(ROOM_BYTES_MIN, min(16 * len(data), ROOM_BYTES_EASY), ROOM_GROWTH * len(data)), bytes_max)
     while True:
         room = _room(room_bytes)
         try:
             return memoryview(room)[: decompress_into(data, room)]
         except cramjam.DecompressionError as error:
-            # It distinguishes "no room" from "damaged" only by its words: a damaged frame is tried a few times more.
+            # Only the error's text distinguishes a full buffer from damage, so a damaged frame is retried a few times too.
             if room_bytes == bytes_max:
                 raise BatchError(f"{name}, damaged or of more than {bytes_max} bytes: {error}") from None
         room_bytes = min(room_bytes * ROOM_GROWTH, bytes_max)
