@@ -11,7 +11,7 @@ from quorumlog.wire.batches import BatchError
 
 
 class CleaningFailed(Exception):
-    """A compaction failed. The log has not changed."""
+    """Raised if a compaction job fails or is stopped. Segments that it has not yet delivered stay as they are."""
 
 
 class Cleaner(Protocol):

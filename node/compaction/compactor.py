@@ -99,7 +99,10 @@ class Compactor(Listener):
         self._tasks.spawn(work, name)
 
     async def before_deletion(self, partition: Partition) -> None:
-        """End the pass over this log. None begins again: the partition is retired."""
+        """Stop any running pass over a partition that is about to be deleted.
+
+        No new one begins, because the partition is retired.
+        """
         for runner in self._runners:
             if runner.partition is partition:
                 await runner.interrupt()

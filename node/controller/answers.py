@@ -24,7 +24,7 @@ class Answer(Value, frozen=True):
 
 
 class NotController(Exception):
-    """The node that received the request is not the active controller; `hint` is the node that may be, or -1."""
+    """Raised if the node that received a request is not the active controller. `hint` is the node that may be, or -1."""
 
     def __init__(self, hint: int) -> None:
         super().__init__(f"not the active controller, which may be node {hint}")

@@ -294,7 +294,7 @@ class BrokerSession:
             timer.cancel()
 
     async def _pause(self, due_at: float) -> None:
-        """Wait until the next heartbeat is due. The wait is shorter during a start or a stop, and when the controller changes."""
+        """Wait until the next heartbeat is due. The wait is shorter while this broker is fenced or stopping."""
         waiting = self.fenced or self.want_shutdown
         await wait_at_most(self._wake, RETRY_PAUSE_S if waiting else max(0.0, due_at - self._clock.now()))
         self._wake.clear()

@@ -1,4 +1,4 @@
-"""How any node sends a request to the active controller, wherever that is."""
+"""Sends requests from any node to the active controller, wherever that is."""
 
 import asyncio
 from collections.abc import Sequence

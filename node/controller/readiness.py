@@ -1,4 +1,4 @@
-"""Whether a node is ready, and if not, the reason for /readyz.
+"""Decides whether a node is ready, and if not, gives the reason for /readyz.
 
 A node is ready when the controller has unfenced the broker and confirms it, and since then all its replicas have been in sync
 once. Then an operator can restart the next node. Replicas that fall behind later show in the metrics, not here: a busy node must

@@ -1,4 +1,4 @@
-"""How the active controller receives requests from other nodes, and how it learns that the process of a broker has ended.
+"""Receives other nodes' requests for the active controller, and detects that the process of a broker has ended.
 
 A request arrives in a single call (topic creation, ISRs, producer ids) or on the stream of a broker's session.
 """

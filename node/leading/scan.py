@@ -82,7 +82,10 @@ class Scans:
         return Scan(lambda offset, size: self._read(partition, partial(attempt, offset, size)), start, end, bytes_max)
 
     async def repeat(self, partition: Partition, step: Callable[[Prefetched], bool | CacheMiss]) -> None:
-        """Call a core's step that reads the log by itself, until it returns False. Nothing is awaited after that call."""
+        """Call `step`, which reads the partition's log by itself, until it returns False.
+
+        Its cache misses are prefetched, and other tasks run in between. Nothing is awaited after the last call.
+        """
         while True:
             turn_ends = self._clock.now() + TURN_S
             for _ in range(TURN_STEPS):

@@ -32,7 +32,10 @@ class FreshBatches:
         return bool(self._batches)
 
     def add(self, batch: Appended, next_offset: Offset) -> None:
-        """Keep the batch if there is room, and if it continues the kept batches, or begins at `next_offset` if there are none."""
+        """Keep a new batch in memory for sending, if there is room and it leaves no gap.
+
+        It must continue the kept batches, or begin at `next_offset` if there are none.
+        """
         end = self._batches[-1].last_offset + 1 if self._batches else next_offset
         if batch.base_offset == end and batch.size <= self._room.left and not batch.duplicate:
             self._room.left -= batch.size

@@ -143,7 +143,7 @@ class ReplicaReceiver:
             self._on_idle(self)
 
     async def _serve_stream(self, stream: PeerStream) -> None:
-        """Fetch until the stream ends."""
+        """Begin all partitions on a new stream, then receive and acknowledge records until it ends."""
         self._begin_all()
         try:
             async with beside(self._send_due(stream), f"acknowledge to node {self.leader}"):
