@@ -59,15 +59,17 @@ def encode_api_versions(
 
 
 def _features(version: int, features: Sequence[Feature], epoch: int) -> dict[str, object]:
-    # Older clients cannot read a minimum level of 0 (KAFKA-17492).
     """Return the response fields that list the supported and the finalized features."""
-    sent = [one for one in features if one.least > 0 or version >= ZERO_AS_LEAST_FROM]
+    # Older clients cannot read a minimum level of 0 (KAFKA-17492).
+    supported = [feature for feature in features if feature.least > 0 or version >= ZERO_AS_LEAST_FROM]
     return {
-        "supported_features": [{"name": one.name, "min_version": one.least, "max_version": one.most} for one in sent],
+        "supported_features": [
+            {"name": feature.name, "min_version": feature.least, "max_version": feature.most} for feature in supported
+        ],
         "finalized_features_epoch": epoch,
         "finalized_features": [
-            {"name": one.name, "max_version_level": one.level, "min_version_level": one.level}
-            for one in features
-            if one.level > 0
+            {"name": feature.name, "max_version_level": feature.level, "min_version_level": feature.level}
+            for feature in features
+            if feature.level > 0
         ],
     }

@@ -184,7 +184,8 @@ def read_header(buffer: Buffer, position: int = 0) -> BatchHeader:
 
 def iterate_headers(buffer: Buffer) -> Iterator[tuple[int, BatchHeader]]:
     """Yield (position, header) for each batch in the buffer. Raises BatchError at an invalid or incomplete batch."""
-    position, end = 0, len(buffer)
+    position = 0
+    end = len(buffer)
     while position < end:
         header = read_header(buffer, position)
         size = header.size
@@ -196,9 +197,9 @@ def iterate_headers(buffer: Buffer) -> Iterator[tuple[int, BatchHeader]]:
 
 def check_crc(batch: Buffer, header: BatchHeader) -> None:
     """Verify the CRC of one complete batch. Raises CorruptBatch if it does not match."""
-    seen = crc32c(memoryview(batch)[CRC_START:])
-    if seen != header.crc:
-        raise CorruptBatch(f"CRC-32C {seen:#010x}, the header says {header.crc:#010x}")
+    computed = crc32c(memoryview(batch)[CRC_START:])
+    if computed != header.crc:
+        raise CorruptBatch(f"CRC-32C {computed:#010x}, the header says {header.crc:#010x}")
 
 
 def stamped_prefix(header: BatchHeader, *, base_offset: Offset, leader_epoch: LeaderEpoch) -> bytes:

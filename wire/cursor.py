@@ -96,7 +96,8 @@ class Cursor:
         return (value >> 1) ^ -(value & 1)
 
     def _long_varint(self, name: str, *, bytes_max: int) -> int:
-        frame, start = self.frame, self.position
+        frame = self.frame
+        start = self.position
         value = 0
         for position in range(start, min(start + bytes_max, self.end)):
             byte = frame[position]
@@ -240,14 +241,14 @@ class FirstItems(Cursor):
         self.items_read -= count
         if self.items_read < 0:
             raise TooManyItems(f"{count} items more are too many to be read over")
-        found = []
+        kept_items = []
         for _ in range(count):
             is_kept = self.items_left > 0
             self.items_left -= 1
             item = read(self)
             if is_kept:
-                found.append(item)
-        return tuple(found)
+                kept_items.append(item)
+        return tuple(kept_items)
 
     def kept(self, count: int) -> int:
         kept = max(0, min(count, self.items_left))

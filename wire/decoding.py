@@ -46,7 +46,7 @@ class _Compiler:
         names = [field.name for field in present]
         absent = [field for field in union if field.name not in names]
         absent_values = [self._default_value(field, path) for field in absent]
-        new = _in_order(names + [field.name for field in absent], _type_of(self._api_key, self._direction, path))
+        new = _constructor(names + [field.name for field in absent], _type_of(self._api_key, self._direction, path))
         steps = self._steps(schema, path)
 
         def decode(cursor: Cursor) -> Struct:
@@ -64,7 +64,7 @@ class _Compiler:
             if is_fixed:
                 steps.append(_run(list(fields)))
             else:
-                steps += [_single(self._value(field, schema.is_flexible, path)) for field in fields]
+                steps += [_field_step(self._value(field, schema.is_flexible, path)) for field in fields]
         if schema.is_flexible:
             steps.append(self._tagged(schema, path))
         return steps
@@ -74,17 +74,17 @@ class _Compiler:
         if not schema.tagged:
             return lambda cursor, values: cursor.skip_tags()
         defaults = [self._default_value(field, path) for field in schema.tagged]
-        known = {field.tag: (index, self._value(field, True, path)) for index, field in enumerate(schema.tagged)}
+        decoders_by_tag = {field.tag: (index, self._value(field, True, path)) for index, field in enumerate(schema.tagged)}
 
         def step(cursor: Cursor, values: list[Any]) -> None:
-            found = defaults.copy()
+            tagged_values = defaults.copy()
             for tag in cursor.tags():
-                if tag in known:
-                    index, decode = known[tag]
-                    found[index] = decode(cursor)
+                if tag in decoders_by_tag:
+                    index, decode = decoders_by_tag[tag]
+                    tagged_values[index] = decode(cursor)
                 else:
                     cursor.position = cursor.end
-            values += found
+            values += tagged_values
 
         return step
 
@@ -118,12 +118,12 @@ def _type_of(api_key: int, direction: Direction, path: tuple[str, ...]) -> type[
     return struct_type("_".join((message.name, *path)), [field.name for field in fields])
 
 
-def _in_order(names: list[str], new: type[Struct]) -> Callable[[list[Any]], Struct]:
+def _constructor(names: list[str], new: type[Struct]) -> Callable[[list[Any]], Struct]:
     """Return a function that builds the struct from a list of values in the order of `names`."""
-    wanted: tuple[str, ...] = new.__slots__
-    if names == list(wanted):
+    field_order: tuple[str, ...] = new.__slots__
+    if names == list(field_order):
         return lambda values: new(*values)
-    arrange = itemgetter(*(names.index(name) for name in wanted))
+    arrange = itemgetter(*(names.index(name) for name in field_order))
     return lambda values: new(*arrange(values))
 
 
@@ -138,7 +138,7 @@ def _run(fields: list[FieldSchema]) -> Step:
     return step
 
 
-def _single(decode: Decode) -> Step:
+def _field_step(decode: Decode) -> Step:
     return lambda cursor, values: values.append(decode(cursor))
 
 
@@ -159,7 +159,8 @@ def _scalar(field: FieldSchema, flexible: bool) -> Decode:
 
 
 def _blob(field: FieldSchema, flexible: bool) -> Decode:
-    name, nullable = field.name, field.is_nullable
+    name = field.name
+    nullable = field.is_nullable
 
     def decode(cursor: Cursor) -> bytes | None:
         length = cursor.length(flexible=flexible, name=name)
@@ -205,10 +206,10 @@ def _fixed_items(field: FieldSchema, flexible: bool) -> Decode:
 def _bytes_min(schema: StructSchema) -> int:
     """Return the minimum size of a struct on the wire."""
     tags = 1 if schema.is_flexible else 0
-    return tags + sum(_least(field, schema.is_flexible) for field in schema.untagged)
+    return tags + sum(_member_bytes_min(field, schema.is_flexible) for field in schema.untagged)
 
 
-def _least(field: FieldSchema, flexible: bool) -> int:
+def _member_bytes_min(field: FieldSchema, flexible: bool) -> int:
     """Return the minimum size of a field on the wire."""
     if field.is_array:
         return 1 if flexible else 4

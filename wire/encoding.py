@@ -91,14 +91,14 @@ class _Compiler:
         self._direction = direction
 
     def struct(self, schema: StructSchema, path: tuple[str, ...]) -> Callable[[Body, Write], None]:
-        known = frozenset(field.name for field in all_fields(self._api_key, self._direction, path))
         """Build the encoder of the struct at `path`, which is the sequence of field names from the message down to it."""
+        field_names = frozenset(field.name for field in all_fields(self._api_key, self._direction, path))
         steps = self._steps(schema, path)
 
         def encode(body: Body, write: Write) -> None:
-            if not body.keys() <= known:
+            if not body.keys() <= field_names:
                 # A field of another version is dropped, but a field that no version has is a bug.
-                raise EncodeError(f"{schema.name} has no field {', '.join(sorted(body.keys() - known))}")
+                raise EncodeError(f"{schema.name} has no field {', '.join(sorted(body.keys() - field_names))}")
             for step in steps:
                 step(body, write)
 
@@ -110,7 +110,7 @@ class _Compiler:
             if is_fixed:
                 steps.append(_run(list(fields)))
             else:
-                steps += [_single(field, self._value(field, schema.is_flexible, path)) for field in fields]
+                steps += [_field_step(field, self._value(field, schema.is_flexible, path)) for field in fields]
         if schema.is_flexible:
             steps.append(self._tagged(schema, path))
         return steps
@@ -120,14 +120,14 @@ class _Compiler:
             return lambda body, write: write(NO_TAGS)
         encoders = [(field, self._value(field, True, path)) for field in schema.tagged]
         # A field that holds its default is not written.
-        plan = [(f.name, f.tag or 0, encode, _encoded(encode, _default_of(f))) for f, encode in encoders]
+        plan = [(field.name, field.tag or 0, encode, _encoded(encode, _default_of(field))) for field, encode in encoders]
 
         def step(body: Body, write: Write) -> None:
-            found: list[tuple[int, bytes]] = []
+            encoded_fields: list[tuple[int, bytes]] = []
             for name, tag, encode, default in plan:
                 if name in body and (value := _encoded(encode, body[name])) != default:
-                    found.append((tag, value))
-            write(tagged_fields(found))
+                    encoded_fields.append((tag, value))
+            write(tagged_fields(encoded_fields))
 
         return step
 
@@ -174,7 +174,7 @@ def _run(fields: list[FieldSchema]) -> Encode:
     return step
 
 
-def _single(field: FieldSchema, encode: Encode) -> Encode:
+def _field_step(field: FieldSchema, encode: Encode) -> Encode:
     name, default = field.name, _default_of(field)
     return lambda body, write: encode(body.get(name, default), write)
 
@@ -198,7 +198,7 @@ def _string(name: str, flexible: bool, *, nullable: bool) -> Encode:
 
     def encode(value: str | None, write: Write) -> None:
         if value is None:
-            write(_null(nullable_text(None, flexible=flexible), name, nullable))
+            write(_checked_null(nullable_text(None, flexible=flexible), name, nullable))
         else:
             write(text(value, flexible=flexible))
 
@@ -210,7 +210,7 @@ def _blob(field: FieldSchema, flexible: bool) -> Encode:
 
     def encode(value: bytes | None, write: Write) -> None:
         if value is None:
-            write(_null(count(-1, flexible=flexible), name, nullable))
+            write(_checked_null(count(-1, flexible=flexible), name, nullable))
             return
         write(count(len(value), flexible=flexible))
         write(value)
@@ -240,7 +240,7 @@ def _array(field: FieldSchema, flexible: bool, encode_item: Encode) -> Encode:
 
     def encode(items: Sequence[Any] | None, write: Write) -> None:
         if items is None:
-            write(_null(count(-1, flexible=flexible), name, nullable))
+            write(_checked_null(count(-1, flexible=flexible), name, nullable))
             return
         write(count(len(items), flexible=flexible))
         for item in items:
@@ -254,7 +254,7 @@ def _fixed_items(field: FieldSchema, flexible: bool) -> Encode:
 
     def encode(items: Sequence[Any] | None, write: Write) -> None:
         if items is None:
-            write(_null(count(-1, flexible=flexible), name, nullable))
+            write(_checked_null(count(-1, flexible=flexible), name, nullable))
             return
         write(count(len(items), flexible=flexible))
         write(struct.pack(f">{len(items)}{letter}", *items))
@@ -262,7 +262,7 @@ def _fixed_items(field: FieldSchema, flexible: bool) -> Encode:
     return encode
 
 
-def _null(encoded: bytes, name: str, nullable: bool) -> bytes:
+def _checked_null(encoded: bytes, name: str, nullable: bool) -> bytes:
     """Return `encoded`, the encoding of null, if the field is nullable. Raises EncodeError otherwise."""
     if not nullable:
         raise EncodeError(f"{name} may not be null in this version")

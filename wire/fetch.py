@@ -220,16 +220,16 @@ def _request(cursor: Cursor, version: int, read_without_session: ReadTopics) -> 
 
 
 def _request_tags(cursor: Cursor, version: int) -> dict[str, Any]:
-    found: dict[str, Any] = {}
+    tagged_values: dict[str, Any] = {}
     for tag in cursor.tags():
         if tag == 0:
-            found["cluster_id"] = cursor.nullable_text(flexible=True, name="cluster_id")
+            tagged_values["cluster_id"] = cursor.nullable_text(flexible=True, name="cluster_id")
         elif tag == 1 and version >= REPLICA_STATE_FROM:
-            found["replica_state"] = cursor.unpack(REPLICA_STATE, "replica_state")
+            tagged_values["replica_state"] = cursor.unpack(REPLICA_STATE, "replica_state")
             cursor.skip_tags()
         else:
             cursor.position = cursor.end
-    return found
+    return tagged_values
 
 
 def read_topics(cursor: Cursor, version: int) -> tuple[FetchTopic, ...]:
@@ -277,7 +277,8 @@ def read_partition(cursor: Cursor, version: int) -> FetchPartition:
 
 
 def _partition_tags(cursor: Cursor, version: int) -> tuple[UUID, int]:
-    directory_id, high_watermark = NO_TOPIC_ID, UNKNOWN_HIGH_WATERMARK
+    directory_id = NO_TOPIC_ID
+    high_watermark = UNKNOWN_HIGH_WATERMARK
     for tag in cursor.tags():
         if tag == 0 and version >= DIRECTORY_IDS_FROM:
             directory_id = cursor.uuid("replica_directory_id")
@@ -354,7 +355,7 @@ class _ResponseWriter:
             self._pieces.append(INT32.pack(fetched.preferred_read_replica))
         self._records(fetched.records)
         if self._flexible:
-            self._pieces.append(_partition_tail(fetched))
+            self._pieces.append(_encode_partition_tags(fetched))
 
     def _aborted(self, transactions: tuple[AbortedTransaction, ...] | None) -> None:
         if transactions is None:
@@ -379,7 +380,7 @@ class _ResponseWriter:
             self._pieces = []
 
 
-def _partition_tail(fetched: FetchedPartition) -> bytes:
+def _encode_partition_tags(fetched: FetchedPartition) -> bytes:
     """Encode the tagged fields of a partition in a response."""
     fields: list[tuple[int, bytes]] = []
     if (diverging := fetched.diverging_epoch) is not None:

@@ -52,7 +52,7 @@ class FrameReader:
             frames.append(view[start:end])
             position = end
         if position < len(view):
-            self._keep(view[position:])
+            self._begin_unfinished(view[position:])
         return frames
 
     def _continue_unfinished(self, view: memoryview, frames: list[memoryview]) -> int:
@@ -75,7 +75,7 @@ class FrameReader:
             self._unfinished = bytearray()
             self._wanted = SIZE.size
 
-    def _keep(self, rest: memoryview) -> None:
+    def _begin_unfinished(self, rest: memoryview) -> None:
         """Buffer the start of a frame whose remaining bytes have not arrived."""
         self._unfinished += rest
         if len(rest) >= SIZE.size:
@@ -85,11 +85,11 @@ class FrameReader:
         size: int = SIZE.unpack_from(buffer, position)[0]
         if not 0 <= size <= self.max_bytes:
             start = bytes(buffer[position : position + SIZE.size])
-            raise FrameError(_foreign(start) or f"frame of {size} bytes, allowed are 0 to {self.max_bytes}")
+            raise FrameError(_other_protocol_message(start) or f"frame of {size} bytes, allowed are 0 to {self.max_bytes}")
         return size
 
 
-def _foreign(start: bytes) -> str | None:
+def _other_protocol_message(start: bytes) -> str | None:
     """Return an error message if a frame's size field is really the start of TLS or HTTP, otherwise None."""
     if start.startswith(TLS_HANDSHAKE):
         return "it uses TLS, and this listener does not"
@@ -109,7 +109,9 @@ def divided(parts: Sequence[Buffer], bytes_max: int) -> Iterator[list[Buffer]]:
         view = memoryview(part)
         while len(view) > room:
             yield [*piece, view[:room]]
-            view, piece, room = view[room:], [], bytes_max
+            view = view[room:]
+            piece = []
+            room = bytes_max
         piece.append(view)
         room -= len(view)
     yield piece

@@ -22,6 +22,6 @@ def replayer(number: int) -> str:
 
 
 def replay_number(member_id: str) -> int | None:
-    found = _REPLAYER.fullmatch(member_id)
     """Return the replay number in a member id that `replayer` made, or None for any other member id."""
-    return None if found is None else int(found[1])
+    match = _REPLAYER.fullmatch(member_id)
+    return None if match is None else int(match[1])

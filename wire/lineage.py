@@ -56,9 +56,9 @@ def inherited(forks: Sequence[Fork], partition: int, topic_id: UUID, leader_epoc
 
     `topic_id` and `leader_epoch` are those of the position. Return None if it is not in an ancestor. `forks` are oldest first.
     """
-    for at, fork in enumerate(forks):
+    for index, fork in enumerate(forks):
         if fork.topic_id == topic_id and (not fork.is_restore or 0 <= leader_epoch < fork.epoch(partition)):
-            ends = [one.end(partition) for one in forks[at:] if one.end(partition) != STILL_COPIED]
+            ends = [later_fork.end(partition) for later_fork in forks[index:] if later_fork.end(partition) != STILL_COPIED]
             return Inherited(min(ends, default=STILL_COPIED), forks[-1].epoch(partition))
     return None
 
@@ -77,7 +77,7 @@ def forked(forks: Sequence[Fork], fork: Fork, own_id: UUID) -> tuple[Fork, ...]:
 
     A topic that returns to its first cluster would be its own ancestor. It was a prefix of its source, so that fork is dropped.
     """
-    kept = (one for one in forks if one.is_restore or one.topic_id != own_id)
+    kept = (earlier_fork for earlier_fork in forks if earlier_fork.is_restore or earlier_fork.topic_id != own_id)
     return (*kept, fork)[-FORKS_MAX:]
 
 

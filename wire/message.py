@@ -47,8 +47,10 @@ def struct_type(name: str, fields: Iterable[str]) -> type[Struct]:
 
     It inherits as many methods as possible, because generating them would slow down each command.
     """
-    own = {"__doc__": name}
-    return dataclasses.make_dataclass(name, fields, bases=(Struct,), namespace=own, frozen=True, slots=True, repr=False, eq=False)
+    namespace = {"__doc__": name}
+    return dataclasses.make_dataclass(
+        name, fields, bases=(Struct,), namespace=namespace, frozen=True, slots=True, repr=False, eq=False
+    )
 
 
 def _plain(value: Any) -> Any:

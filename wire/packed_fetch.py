@@ -45,8 +45,9 @@ class PackedTopics:
     def partitions_in(self, run: bytes) -> list[PackedPartition]:
         """Split one of the `runs` into its partitions, each as the undecoded bytes of the topic and of the partition's fields."""
         topic_end, first, count = _start_of_run(run, 0, self.version)
-        topic, size = run[:topic_end], partition_size(self.version)
-        return [(topic, run[at : at + size]) for at in range(first, first + count * size, size)]
+        topic = run[:topic_end]
+        size = partition_size(self.version)
+        return [(topic, run[position : position + size]) for position in range(first, first + count * size, size)]
 
     def unpack(self, packed: PackedPartition) -> tuple[str | None, UUID, FetchPartition]:
         """Decode one item of `partitions_in` into the topic's name, the topic's id and the partition."""
@@ -78,16 +79,21 @@ def _packed(data: bytes, version: int) -> tuple[PackedTopics, int]:
 
     Raises DecodeError or IndexError if the topics cannot be packed.
     """
-    cursor, is_flexible, size = Cursor(data), version >= FLEXIBLE_FROM, partition_size(version)
+    cursor = Cursor(data)
+    is_flexible = version >= FLEXIBLE_FROM
+    size = partition_size(version)
     run_count = cursor.count(flexible=is_flexible, item_bytes_min=size, name="topics")
-    runs, start, total = [], cursor.position, 0
+    runs = []
+    start = cursor.position
+    total = 0
     for _ in range(run_count):
         _, first, count = _start_of_run(data, start, version)
         end = first + count * size + is_flexible
         if count <= 0 or (is_flexible and (data[end - 1] or any(data[first + size - 1 : end : size]))):
             raise DecodeError("a topic has no partitions, or there are tagged fields")
         runs.append(data[start:end])
-        start, total = end, total + count
+        start = end
+        total = total + count
     cursor.claim_items(total, size, "partitions")
     cursor.take(start - cursor.position, "topics")
     return PackedTopics(version, runs, total), start

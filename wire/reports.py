@@ -145,7 +145,7 @@ class Lineage(TypedDict):
 
 
 def lineage_report(topic_id: UUID, forks: Sequence[Fork]) -> Lineage:
-    return {"topic_id": str(topic_id), "forks": [asdict(one) | {"topic_id": str(one.topic_id)} for one in forks]}
+    return {"topic_id": str(topic_id), "forks": [asdict(fork) | {"topic_id": str(fork.topic_id)} for fork in forks]}
 
 
 def forks_in(report: Lineage) -> tuple[Fork, ...]:
@@ -155,7 +155,10 @@ def forks_in(report: Lineage) -> tuple[Fork, ...]:
     """
     forks = msgspec.convert(report["forks"], tuple[Fork, ...])
     if not all(
-        0 <= 1 + number < 1 << bits for one in forks for some, bits in ((one.ends, 63), (one.epochs, 31)) for number in some
+        0 <= 1 + number < 1 << bits
+        for fork in forks
+        for numbers, bits in ((fork.ends, 63), (fork.epochs, 31))
+        for number in numbers
     ):
         raise ValueError("an offset or a leader epoch is out of range")
     return forks

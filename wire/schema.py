@@ -126,22 +126,22 @@ def _struct_schema(name: str, is_flexible: bool, fields: list[Any]) -> StructSch
     return StructSchema(name, is_flexible, tuple(_field_schema(*field) for field in fields))
 
 
-def _field_schema(name: str, kind: str, more: dict[str, Any]) -> FieldSchema:
+def _field_schema(name: str, kind: str, options: dict[str, Any]) -> FieldSchema:
     return FieldSchema(
         name=name,
         kind=kind,
-        is_array="array" in more,
-        is_nullable="nullable" in more,
-        tag=more.get("tag"),
-        default=_default(kind, more),
-        items=_struct_schema(*more["items"]) if kind == STRUCT else None,
+        is_array="array" in options,
+        is_nullable="nullable" in options,
+        tag=options.get("tag"),
+        default=_default(kind, options),
+        items=_struct_schema(*options["items"]) if kind == STRUCT else None,
     )
 
 
-def _default(kind: str, more: dict[str, Any]) -> Any:
-    if "nullable" in more and "default" not in more:
+def _default(kind: str, options: dict[str, Any]) -> Any:
+    if "nullable" in options and "default" not in options:
         return None
-    return () if "array" in more else more.get("default", _ZEROS.get(kind, 0))
+    return () if "array" in options else options.get("default", _ZEROS.get(kind, 0))
 
 
 _ZEROS: Mapping[str, Any] = {

@@ -68,7 +68,7 @@ class Conversation:
     def version_of(self, api: ApiKey, versions: range = ALL_VERSIONS) -> int | None:
         """Return the newest of `versions` that both this client and the server support for the API, or None."""
         offered = self.offered.get(api, ())
-        return next((one for one in reversed(known_versions(api)) if one in offered and one in versions), None)
+        return next((version for version in reversed(known_versions(api)) if version in offered and version in versions), None)
 
     def encode(self, request: Request) -> bytes:
         """Encode a request with its header and the next correlation id, without the frame's size field.
@@ -100,7 +100,7 @@ class Conversation:
         response = yield Request(ApiKey.API_VERSIONS, {})  # every server understands version 0
         if response.error_code:
             raise DecodeError(f"ApiVersions failed with error {response.error_code}")
-        self.offered = {one.api_key: range(one.min_version, one.max_version + 1) for one in response.api_keys}
+        self.offered = {api.api_key: range(api.min_version, api.max_version + 1) for api in response.api_keys}
         if login is not None:
             yield from self.logging_in(login)
 

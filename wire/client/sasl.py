@@ -76,17 +76,18 @@ class ScramLogin:
         return f"n={name},r={self.nonce}{',tokenauth=true' if self.is_token else ''}"
 
     def _proof(self, challenge: str) -> bytes:
-        found, digest = CHALLENGE.fullmatch(challenge), DIGESTS[self.mechanism]
         """Return the client's final message, which proves the password, and remember the signature expected of the server."""
-        if found is None or not found["nonce"].startswith(self.nonce):
+        parsed = CHALLENGE.fullmatch(challenge)
+        digest = DIGESTS[self.mechanism]
+        if parsed is None or not parsed["nonce"].startswith(self.nonce):
             raise LoginFailed("its challenge is not one of SCRAM for this exchange")
-        if int(found["count"]) not in ITERATIONS:
-            raise LoginFailed(f"it demands {found['count']} iterations; allowed are {ITERATIONS[0]} to {ITERATIONS[-1]}")
-        salted = hashlib.pbkdf2_hmac(digest, self.password.encode(), base64.b64decode(found["salt"]), int(found["count"]))
-        final = f"c=biws,r={found['nonce']}"
-        exchanged = ",".join((self._greeting(), challenge, final)).encode()
+        if int(parsed["count"]) not in ITERATIONS:
+            raise LoginFailed(f"it demands {parsed['count']} iterations; allowed are {ITERATIONS[0]} to {ITERATIONS[-1]}")
+        salted = hashlib.pbkdf2_hmac(digest, self.password.encode(), base64.b64decode(parsed["salt"]), int(parsed["count"]))
+        final = f"c=biws,r={parsed['nonce']}"
+        auth_message = ",".join((self._greeting(), challenge, final)).encode()
         client_key = hmac.digest(salted, b"Client Key", digest)
-        signature = hmac.digest(hashlib.new(digest, client_key).digest(), exchanged, digest)
-        self._signature = hmac.digest(hmac.digest(salted, b"Server Key", digest), exchanged, digest)
+        signature = hmac.digest(hashlib.new(digest, client_key).digest(), auth_message, digest)
+        self._signature = hmac.digest(hmac.digest(salted, b"Server Key", digest), auth_message, digest)
         proof = bytes(left ^ right for left, right in zip(client_key, signature, strict=True))
         return f"{final},p={base64.b64encode(proof).decode()}".encode()

@@ -114,16 +114,16 @@ def _unframe(name: str, data: Buffer, bytes_max: int) -> Buffer:
     """
     decompress_into = getattr(cramjam, name).decompress_into
     # Text is often compressed to a tenth: a buffer that is too small costs a second try, and a large one must be zeroed.
-    room_bytes = min(max(ROOM_BYTES_MIN, min(16 * len(data), ROOM_BYTES_EASY), ROOM_GROWTH * len(data)), bytes_max)
+    output_bytes = min(max(ROOM_BYTES_MIN, min(16 * len(data), ROOM_BYTES_EASY), ROOM_GROWTH * len(data)), bytes_max)
     while True:
-        room = _room(room_bytes)
+        output = _room(output_bytes)
         try:
-            return memoryview(room)[: decompress_into(data, room)]
+            return memoryview(output)[: decompress_into(data, output)]
         except cramjam.DecompressionError as error:
             # Only the error's text distinguishes a full buffer from damage, so a damaged frame is retried a few times too.
-            if room_bytes == bytes_max:
+            if output_bytes == bytes_max:
                 raise BatchError(f"{name}, damaged or of more than {bytes_max} bytes: {error}") from None
-        room_bytes = min(room_bytes * ROOM_GROWTH, bytes_max)
+        output_bytes = min(output_bytes * ROOM_GROWTH, bytes_max)
 
 
 def _room(size: int) -> bytearray | mmap.mmap:
@@ -138,7 +138,8 @@ def _unsnappy(data: memoryview, bytes_max: int) -> Buffer:
     """
     if data[: len(XERIAL_MAGIC)] != XERIAL_MAGIC:
         return _unsnappy_block(data, bytes_max)
-    plain, position = bytearray(), XERIAL_START.size
+    plain = bytearray()
+    position = XERIAL_START.size
     while position < len(data):
         start = position + INT32.size
         size = INT32.unpack_from(data, position)[0] if start <= len(data) else -1

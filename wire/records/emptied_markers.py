@@ -22,27 +22,30 @@ def without_emptied_markers(buffers: Sequence[Buffer]) -> Sequence[Buffer]:
 
     The result ends early after REPLACED_MAX replacements.
     """
-    shown: list[Buffer] = []
+    result: list[Buffer] = []
     replaced = 0
     for buffer in buffers:
         start = 0
-        for position in _positions(buffer):
+        for position in _emptied_marker_positions(buffer):
             view = memoryview(buffer)
-            shown += filter(len, (view[start:position], _replacement(view[position : position + HEADER_SIZE])))
-            start, replaced = position + HEADER_SIZE, replaced + 1
+            result += filter(len, (view[start:position], _replacement(view[position : position + HEADER_SIZE])))
+            start = position + HEADER_SIZE
+            replaced = replaced + 1
             if replaced == REPLACED_MAX:
-                return shown
+                return result
         if start < len(buffer):
-            shown.append(memoryview(buffer)[start:] if start else buffer)
-    return shown if replaced else buffers
+            result.append(memoryview(buffer)[start:] if start else buffer)
+    return result if replaced else buffers
 
 
-def _positions(buffer: Buffer) -> Iterator[int]:
+def _emptied_marker_positions(buffer: Buffer) -> Iterator[int]:
     """Yield the position of each control batch without records in the buffer.
 
     Every batch of every `read_committed` fetch passes here, so only two fields of each header are read.
     """
-    position, last, unpack = 0, len(buffer) - HEADER_SIZE, _LENGTH_AND_ATTRIBUTES.unpack_from
+    position = 0
+    last = len(buffer) - HEADER_SIZE
+    unpack = _LENGTH_AND_ATTRIBUTES.unpack_from
     while position <= last:
         length, attributes = unpack(buffer, position)
         if length < _EMPTY_LENGTH:

@@ -45,7 +45,8 @@ class Placeholders:
 
     def __init__(self, *, for_old_client: bool = False) -> None:
         self._for_old_client = for_old_client
-        self._room, self._records_left = PARSED_BYTES_MAX, PARSED_RECORDS_MAX
+        self._bytes_left = PARSED_BYTES_MAX
+        self._records_left = PARSED_RECORDS_MAX
 
     def or_batches(self, buffers: Sequence[Buffer], offset: Offset, *, is_at_end: bool = False) -> Sequence[Buffer]:
         """Return batches with the same records if one of the records is at or after `offset`, and otherwise a placeholder.
@@ -58,9 +59,9 @@ class Placeholders:
         if self._are_ordinary(buffers, checks_all):
             return buffers
         try:
-            return self._shown(buffers, offset, checks_all)
+            return self._trimmed_or_placeholder(buffers, offset, checks_all)
         except BatchError:
-            self._room = 0
+            self._bytes_left = 0
             return buffers
 
     def _are_ordinary(self, buffers: Sequence[Buffer], checks_all: bool) -> bool:
@@ -68,19 +69,20 @@ class Placeholders:
 
         For an old client, a control batch also gives False. Every response passes here, so this must be fast.
         """
-        doubtful = CONTROL if self._for_old_client else 0
+        unusual_attributes = CONTROL if self._for_old_client else 0
         for buffer in buffers:
-            position, last = 0, len(buffer) - HEADER_SIZE
+            position = 0
+            last = len(buffer) - HEADER_SIZE
             while position <= last:
                 length, attributes, last_offset_delta, record_count = _COUNTS.unpack_from(buffer, position)
-                if record_count <= last_offset_delta or attributes & doubtful or length <= 0:
+                if record_count <= last_offset_delta or attributes & unusual_attributes or length <= 0:
                     return False
                 if not checks_all:
                     return True
                 position += LENGTH_OVERHEAD + length
         return True
 
-    def _shown(self, buffers: Sequence[Buffer], offset: Offset, checks_all: bool) -> Sequence[Buffer]:
+    def _trimmed_or_placeholder(self, buffers: Sequence[Buffer], offset: Offset, checks_all: bool) -> Sequence[Buffer]:
         """Drop the batches without records and end the last one at its last record, or return a placeholder if none is left.
 
         Unless `checks_all`, the buffers are returned unchanged if a batch with records begins at or after `offset`.
@@ -108,13 +110,14 @@ class Placeholders:
 
         If the batch is too large to parse, return its last offset.
         """
-        header, payload = read_header(batch), batch[HEADER_SIZE:]
+        header = read_header(batch)
+        payload = batch[HEADER_SIZE:]
         is_full = header.record_count > header.last_offset_delta
-        if is_full or len(payload) > self._room or header.record_count > self._records_left:
+        if is_full or len(payload) > self._bytes_left or header.record_count > self._records_left:
             return header.last_offset
         self._records_left -= header.record_count
-        data = bytes(decompress(header.compression, payload, bytes_max=self._room))
-        self._room -= len(data)
+        data = bytes(decompress(header.compression, payload, bytes_max=self._bytes_left))
+        self._bytes_left -= len(data)
         return Offset(header.base_offset + max(delta for delta, *_ in record_slices(data, header)))
 
 

@@ -92,7 +92,8 @@ def keys_and_values(
     """
     payload = memoryview(batch)[HEADER_SIZE : header.size]
     data = bytes(decompress(header.compression, payload, bytes_max=decompressed_bytes_max))
-    position, problem = 0, f"batch at offset {header.base_offset} is damaged behind byte"
+    position = 0
+    problem = f"batch at offset {header.base_offset} is damaged behind byte"
     try:
         for _ in range(header.record_count):
             length, position = varint(data, position)
@@ -128,7 +129,8 @@ def record_slices(data: bytes, header: BatchHeader) -> Iterator[Slice]:
 
     One-byte varints, the usual case, are decoded inline, because a call would cost more than all the rest. Raises BatchError.
     """
-    position, problem = 0, f"batch at offset {header.base_offset} is damaged behind byte"
+    position = 0
+    problem = f"batch at offset {header.base_offset} is damaged behind byte"
     last_offset_delta = header.last_offset_delta
     try:
         for _ in range(header.record_count):
@@ -218,7 +220,7 @@ def build_batch(
         | (TRANSACTIONAL if is_transactional else 0)
         | (CONTROL if is_control else 0)
     )
-    payload = compress(compression, b"".join(_written(record, first) for record in records))
+    payload = compress(compression, b"".join(_encode_record(record, first) for record in records))
     header = BatchHeader(
         base_offset=first.offset,
         batch_length=HEADER_SIZE + len(payload) - LENGTH_OVERHEAD,
@@ -247,7 +249,8 @@ def _read_record(cursor: Cursor, header: BatchHeader) -> Record:
     length = cursor.signed_varint("record length")
     if length < 0:
         raise DecodeError(f"record length {length} is negative")
-    batch_end, start = cursor.end, cursor.take(length, "record")
+    batch_end = cursor.end
+    start = cursor.take(length, "record")
     cursor.position, cursor.end = start, start + length
     record = _read_fields(cursor, header)
     cursor.finish()
@@ -292,23 +295,23 @@ def _read_bytes(cursor: Cursor, name: str) -> bytes | None:
     return None if length < 0 else cursor.blob(length, name)
 
 
-def _written(record: Record, first: Record) -> bytes:
+def _encode_record(record: Record, first: Record) -> bytes:
     """Encode a record, with its offset and timestamp relative to those of the batch's first record."""
     pieces = [
         b"\x00",
         signed_varint(record.timestamp - first.timestamp),
         signed_varint(record.offset - first.offset),
-        _written_bytes(record.key),
-        _written_bytes(record.value),
+        _encode_bytes(record.key),
+        _encode_bytes(record.value),
         signed_varint(len(record.headers)),
     ]
     for key, value in record.headers:
-        pieces += (_written_bytes(key.encode("utf-8", "surrogateescape")), _written_bytes(value))
+        pieces += (_encode_bytes(key.encode("utf-8", "surrogateescape")), _encode_bytes(value))
     fields = b"".join(pieces)
     return signed_varint(len(fields)) + fields
 
 
-def _written_bytes(value: bytes | None) -> bytes:
+def _encode_bytes(value: bytes | None) -> bytes:
     return NULL if value is None else signed_varint(len(value)) + value
 
 

@@ -50,10 +50,10 @@ def rebuilt(
 def excerpt(header: BatchHeader, records: bytes, record_count: int) -> bytes:
     """Build an uncompressed batch from a header and some of its encoded records, for a response. Much faster than `rebuilt`."""
     base_offset, _, leader_epoch, magic, _, attributes, *rest, _ = header
-    before = base_offset, HEADER_SIZE + len(records) - LENGTH_OVERHEAD, leader_epoch, magic
-    after = attributes & ~COMPRESSION_MASK, *rest, record_count
-    crc = crc32c(records, crc32c(HEADER.pack(*before, 0, *after)[CRC_START:]))
-    return HEADER.pack(*before, crc, *after) + records
+    before_crc = base_offset, HEADER_SIZE + len(records) - LENGTH_OVERHEAD, leader_epoch, magic
+    after_crc = attributes & ~COMPRESSION_MASK, *rest, record_count
+    crc = crc32c(records, crc32c(HEADER.pack(*before_crc, 0, *after_crc)[CRC_START:]))
+    return HEADER.pack(*before_crc, crc, *after_crc) + records
 
 
 def with_header(batch: Buffer, header: BatchHeader) -> bytes:
@@ -70,9 +70,9 @@ def renumbered(data: bytes, record_count: int) -> bytes:
     for delta in range(record_count):
         length, start = varint(data, position)
         position = start + length
-        _, number = varint(data, start + 1)
-        _, behind = varint(data, number)
-        fields = data[start:number] + signed_varint(delta) + data[behind:position]
+        _, delta_start = varint(data, start + 1)
+        _, delta_end = varint(data, delta_start)
+        fields = data[start:delta_start] + signed_varint(delta) + data[delta_end:position]
         pieces += (signed_varint(len(fields)), fields)
     return b"".join(pieces)
 

@@ -69,22 +69,23 @@ def _read(data: Buffer, position: int, first: int, count: int) -> Contents:
     """Validate and summarize `count` records from `position` on. The first one should have the offset delta `first`."""
     oldest, newest = 2**63, -(2**63)
     has_keys = is_numbered = True
-    start, size = position, len(data)
+    start = position
+    size = len(data)
     try:
         for delta in range(first, first + count):
             start = position
             length = data[position]
             if length < 0x80:
                 position += 1
-            elif (more := data[position + 1]) < 0x80:
-                length += more - 1 << 7
+            elif (second_byte := data[position + 1]) < 0x80:
+                length += second_byte - 1 << 7
                 position += 2
             else:
-                length, position = _number(data, position)
+                length, position = _raw_varint(data, position)
             end = position + (length >> 1)
             time = data[position + 1]  # after the attributes
             if time > 0x7F:
-                time, position = _number(data, position + 1)
+                time, position = _raw_varint(data, position + 1)
             else:
                 position += 2
             time = (time >> 1) ^ -(time & 1)
@@ -94,30 +95,30 @@ def _read(data: Buffer, position: int, first: int, count: int) -> Contents:
                 oldest = time
             offset = data[position]
             if offset > 0x7F:
-                offset, position = _number(data, position)
+                offset, position = _raw_varint(data, position)
             else:
                 position += 1
             if offset != delta + delta:
                 is_numbered = False
                 if offset > UINT32_MAX:
                     raise BatchError(f"an offset delta of more than 32 bits at byte {start}")
-            key = data[position]
-            if key == NULL:
+            key_length = data[position]
+            if key_length == NULL:
                 has_keys = False
                 position += 1
-            elif key > 0x7F or key & 1:
-                position = _behind_bytes(data, position)
+            elif key_length > 0x7F or key_length & 1:
+                position = _skip_bytes(data, position)
             else:
-                position += 1 + (key >> 1)
-            value = data[position]
-            if value > 0x7F and (more := data[position + 1]) < 0x80 and not value & 1:
-                position += 2 + ((value + (more - 1 << 7)) >> 1)
-            elif value == NULL:
+                position += 1 + (key_length >> 1)
+            value_length = data[position]
+            if value_length > 0x7F and (second_byte := data[position + 1]) < 0x80 and not value_length & 1:
+                position += 2 + ((value_length + (second_byte - 1 << 7)) >> 1)
+            elif value_length == NULL:
                 position += 1
             else:
-                position = _behind_bytes(data, position)
+                position = _skip_bytes(data, position)
             if data[position]:
-                position = _behind_headers(data, position, end)
+                position = _skip_headers(data, position, end)
             else:
                 position += 1
             if position != end or end > size or length & 1:
@@ -127,16 +128,16 @@ def _read(data: Buffer, position: int, first: int, count: int) -> Contents:
     return Contents(oldest, newest, has_keys, is_numbered, count, position)
 
 
-def _number(data: Buffer, position: int) -> tuple[int, int]:
+def _raw_varint(data: Buffer, position: int) -> tuple[int, int]:
     """Read a varint of two or more bytes, and return its value, still zigzag-encoded, and the position after it."""
-    value, more = data[position], data[position + 1]
-    if more < 0x80:
-        return value + (more - 1 << 7), position + 2
+    value, second_byte = data[position], data[position + 1]
+    if second_byte < 0x80:
+        return value + (second_byte - 1 << 7), position + 2
     value, position = varint(data, position)
     return (value << 1) ^ (value >> 127), position
 
 
-def _behind_bytes(data: Buffer, position: int) -> int:
+def _skip_bytes(data: Buffer, position: int) -> int:
     """Return the position after a non-null byte string and its varint length."""
     size = data[position]
     if size > 0x7F:
@@ -148,14 +149,14 @@ def _behind_bytes(data: Buffer, position: int) -> int:
     return position + size
 
 
-def _behind_headers(data: Buffer, position: int, end: int) -> int:
+def _skip_headers(data: Buffer, position: int, end: int) -> int:
     """Return the position after the headers of a record, whose count is at `position`."""
     count, position = varint(data, position)
     if not 0 <= count <= end - position:
         raise BatchError(f"{count} headers in {end - position} bytes")
     for _ in range(count):
-        position = _behind_bytes(data, position)  # the key, which may not be null
-        position = position + 1 if data[position] == NULL else _behind_bytes(data, position)
+        position = _skip_bytes(data, position)  # the key, which may not be null
+        position = position + 1 if data[position] == NULL else _skip_bytes(data, position)
     return position
 
 
@@ -166,19 +167,19 @@ def _last_record(data: Buffer, start: int, record_count: int) -> Contents | None
     """
     tail = bytes(data[max(start, len(data) - max(TAIL_BYTES, TAIL_RECORDS * len(data) // record_count)) :])
     delta = record_count - 1
-    number = unsigned_varint(delta + delta)
-    at = len(tail)
+    encoded_delta = unsigned_varint(delta + delta)
+    delta_position = len(tail)
     for _ in range(TAIL_TRIES):
-        at = tail.rfind(number, 0, at + len(number) - 1)
-        attributes = at - 2
-        while attributes > 0 and tail[attributes] > 0x7F:  # the timestamp's other bytes
-            attributes -= 1
-        if attributes < 1:
+        delta_position = tail.rfind(encoded_delta, 0, delta_position + len(encoded_delta) - 1)
+        attributes_position = delta_position - 2
+        while attributes_position > 0 and tail[attributes_position] > 0x7F:  # the timestamp's other bytes
+            attributes_position -= 1
+        if attributes_position < 1:
             return None
-        length = unsigned_varint(2 * (len(tail) - attributes))
-        if tail.endswith(length, 0, attributes):
+        length = unsigned_varint(2 * (len(tail) - attributes_position))
+        if tail.endswith(length, 0, attributes_position):
             try:
-                last = _read(tail, attributes - len(length), delta, 1)
+                last = _read(tail, attributes_position - len(length), delta, 1)
             except BatchError:
                 continue
             if last.end == len(tail) and last.is_numbered:
@@ -207,8 +208,10 @@ def marked_records(data: bytes, header: BatchHeader, name: bytes = EVENT_ID) -> 
     The event id is the value of the last header called `name`; an empty value counts as none. Raises BatchError unless the
     records are valid and their offsets rise within the batch.
     """
-    found: list[Marked] = []
-    position, previous, headers_left = 0, -1, HEADERS_MAX
+    records: list[Marked] = []
+    position = 0
+    previous = -1
+    headers_left = HEADERS_MAX
     try:
         for _ in range(header.record_count):
             start = position
@@ -243,13 +246,13 @@ def marked_records(data: bytes, header: BatchHeader, name: bytes = EVENT_ID) -> 
                 event_id, position = _last_id(data, position, count, name)
             if position != end or not previous < delta <= header.last_offset_delta:
                 raise BatchError(f"batch at offset {header.base_offset} is damaged behind byte {start}")
-            found.append((delta, event_id, start, end))
+            records.append((delta, event_id, start, end))
             previous = delta
     except IndexError:
         raise BatchError(f"batch at offset {header.base_offset} is damaged behind byte {position}") from None
     if position != len(data):
         raise BatchError(f"{len(data) - position} bytes follow the {header.record_count} records at offset {header.base_offset}")
-    return found
+    return records
 
 
 def _last_id(data: bytes, position: int, count: int, name: bytes) -> tuple[bytes | None, int]:
