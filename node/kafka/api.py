@@ -27,7 +27,7 @@ class BadRequest(ValueError):
 
 @dataclass(slots=True)
 class Call(Generic[Request]):
-    """One request as a handler sees it."""
+    """One decoded Kafka request as its handler receives it, with its version and the client that sent it."""
 
     version: int
     message: Request
@@ -39,19 +39,21 @@ class Call(Generic[Request]):
 
 class Decoder(Protocol[Decoded_co]):
     def __call__(self, version: int, frame: memoryview, position: int, /, *, items_max: int = ...) -> Decoded_co:
-        """The message. Raises DecodeError, and TooManyItems if it would have more than `items_max` items."""
+        """Decode the request body at `position`. Raises DecodeError, and TooManyItems above `items_max` items."""
         ...
 
 
 @dataclass(frozen=True, slots=True)
 class Api(Generic[Request]):
+    """The declaration of one Kafka API: its versions, handler, permissions, audit rule and codec."""
+
     key: ApiKey
     versions: range
     handle: Callable[[Services, Call[Request]], Any]
-    """It returns a dictionary of `wire/responses.pyi`, an awaitable of one, or None if the client expects no response."""
+    """Returns a dictionary of `wire/responses.pyi`, an awaitable of one, or None if the client expects no response."""
     permissions: tuple[Permission, ...]
     audited: bool | Callable[[Request], bool] = False
-    """It is an administrative change. If ordinary clients use the API, too, a function says which requests are."""
+    """Whether requests go to the audit log. If ordinary clients use the API, too, a function selects the requests."""
     parts: tuple[Parts, ...] = ()
     """How a very large request can be divided. If there are several, the first one whose array is not empty applies."""
     decode: Decoder[Request] | None = None
@@ -71,7 +73,7 @@ class Api(Generic[Request]):
         return lowest, self.versions[-1]
 
     def checked_before(self, version: int) -> list[Permission]:
-        """The permissions that are checked before the handler is called."""
+        """Return the permissions that the dispatcher checks, in this version, before it calls the handler."""
         return [one for one in self.permissions if version in one.versions and not one.by_handler]
 
 

@@ -24,8 +24,8 @@ from .throttling import rates_of
 
 logger = logging.getLogger(__name__)
 
-HELD_MAX = 500  # connections that are refused, but later
-PAUSE_KEPT_S = 11.0  # what a quota of the right size can cause
+HELD_MAX = 500  # connections that are kept open for a while before they are refused
+PAUSE_KEPT_S = 11.0  # longer throttling ends when quotas change; a sensible quota causes no more than this
 REFRESH_S = 0.02  # least time between two sums of what all clients have read
 LOGGED_REFUSALS_MAX = 20  # per round of REFUSAL_ROUND_S: a hostile client must not fill the log's disk
 LOGGED_PER_CLIENT_MAX = 5  # of these, so that the reasons of other clients are still seen
@@ -33,7 +33,7 @@ REFUSAL_ROUND_S = 10.0
 
 
 class Connection(Protocol):
-    """One client's connection, as far as it concerns the others."""
+    """The interface through which `Clients` limits, inspects and closes one client's connection."""
 
     client: Client
     received_at: float
@@ -51,7 +51,10 @@ class Connection(Protocol):
 
 
 class Clients:
-    """Owned by the node; each connection enters when it is made and leaves when it is lost."""
+    """The registry of a node's client connections, which enforces the limits on their number and their memory.
+
+    Owned by the node. Each connection calls `enter` when it is made, and `leave` when it is lost.
+    """
 
     def __init__(
         self,
@@ -61,8 +64,9 @@ class Clients:
         wait_of_connection: Callable[[str], float] = lambda _: 0.0,
         now: Callable[[], float] = lambda: 0.0,
     ) -> None:
-        """`image` has the settings that were altered since the start, `wait_of_connection` is that of `Throttling`.
+        """Create an empty registry with the limits of `config`.
 
+        `image` has the settings that were altered since the start, `wait_of_connection` is `Throttling.wait_of_connection`, and
         `now` is the clock with which requests are timed.
         """
         self.now = now
@@ -84,11 +88,12 @@ class Clients:
         self._refreshed_at = float("-inf")
 
     def replace(self, handshake: Connection, connection: Connection) -> None:
-        """A TLS handshake has succeeded. Its connection, which enters next, was counted when the handshake began."""
+        """Replace a successful TLS handshake by its connection. The connection is not counted against the limits again."""
         del self.connections[handshake]
         self.connections[connection] = None
 
     def enter(self, connection: Connection) -> None:
+        """Register a new connection, and refuse it if it exceeds a connection limit or the connection rate of its address."""
         if connection in self.connections:
             return
         self.connections[connection] = None
@@ -101,7 +106,10 @@ class Clients:
             self._hold(connection, wait_s)
 
     def on_identified(self, connection: Connection) -> None:
-        """Its user is known now. A refusal only closes it: after a failed login, clients would not try again."""
+        """Count a connection for its user, who is now known, and close it if the user's tenant has too many.
+
+        The client gets no authentication error, because it would not try again after one.
+        """
         if connection not in self.connections or str(connection.client.principal) in self._super_users:
             return
         if (refusal := self._of_users.enter(connection.client, tenants_of(self._image()))) is not None:
@@ -109,7 +117,10 @@ class Clients:
             connection.refuse(refusal)
 
     def _hold(self, connection: Connection, wait_s: float) -> None:
-        """Close it later: a client that is refused at once may return at once. But held ones must not fill `max.connections`."""
+        """Close a connection that exceeds the connection rate after `wait_s`, so that its client does not reconnect at once.
+
+        Beyond HELD_MAX it is closed immediately: such connections must not fill `max.connections`.
+        """
         reason = "its address connects more often than its quota allows"
         if len(self._held) < HELD_MAX:
             self._held.add(connection)
@@ -118,6 +129,7 @@ class Clients:
             connection.refuse(reason)
 
     def leave(self, connection: Connection) -> None:
+        """Unregister a connection that has ended, and call `on_left`."""
         self.connections.pop(connection, None)
         self._held.discard(connection)
         self.limits.leave(connection.client.host)
@@ -125,7 +137,7 @@ class Clients:
         self.on_left(connection.client)
 
     def answer_room(self) -> int:
-        """The size that one more response may have. It shrinks as clients leave more responses unread."""
+        """Return the number of bytes that one more response may have. It shrinks as clients leave more responses unread."""
         if self.answers.bytes > self.answers.bytes_max // 2:
             self._refresh_answers()
         return self.answers.room
@@ -142,6 +154,7 @@ class Clients:
             self.answers.owners[0].refuse(f"answers of {self.answers.bytes} bytes are held for all clients, and it takes none")
 
     def _refresh_answers(self) -> None:
+        """Recount the unread response bytes of each connection, at most once in REFRESH_S."""
         now = asyncio.get_running_loop().time()
         if now - self._refreshed_at >= REFRESH_S:
             self._refreshed_at = now
@@ -162,7 +175,7 @@ class Clients:
                 connection.close()
 
     def close_idle(self, idle_max_ms: int) -> None:
-        """Close each connection that has sent nothing for so long, waits for no response, and holds no record."""
+        """Close each connection that has sent nothing for `idle_max_ms`, waits for no response, and has locked no record."""
         received_before = asyncio.get_running_loop().time() - idle_max_ms / 1000
         for connection in list(self.connections):
             if connection.received_at < received_before and not connection.is_waiting and not self.holds_locks(connection.client):

@@ -3,6 +3,15 @@
 Requests take effect in the order in which they were sent, so a request is started when the previous response is written. Only
 a Produce is started while other Produce requests wait, because they have appended their batches already. No request is started
 while the client does not read its responses. A client can make only its own connection close.
+
+Each started request gets a `Slot` in a queue, and responses are written only from the head of this queue. For example, a client
+sends Produce 1, Produce 2 (to another partition) and Metadata 3 at once. A star marks a slot whose response is ready:
+
+    event                     not started   slots     written
+    the frames arrive         3             1  2                  2 starts beside 1; 3 must wait
+    the batch of 2 commits    3             1  2*                 2 waits behind 1
+    the batch of 1 commits    3             1* 2*     1, 2        both in one write
+    3 starts, and returns                   3*        3
 """
 
 import asyncio
@@ -41,25 +50,29 @@ REQUESTS_IN_BURST = 1  # per turn, of a client that is faster than its quota, so
 
 
 def api_key_of(frame: memoryview) -> int:
+    """Return the API key from the header of a request frame."""
     return int.from_bytes(frame[:2], "big")
 
 
 class Slot:
-    """The place of one request in the order of responses, and when what happened to it."""
+    """One started request in a connection's queue of responses: its response, once that is ready, and its timestamps."""
 
     __slots__ = ("answered", "api_key", "dispatched", "received", "response", "returned", "started")
 
     def __init__(self, api_key: int, received: float, dispatched: float, returned: float) -> None:
-        """The times at which the request was received, its handler was called, and the handler returned."""
+        """Record when the request was received, when its handler was called, and when the handler returned."""
         self.api_key = api_key
         self.received, self.dispatched, self.returned = received, dispatched, returned
-        self.answered = returned
-        self.response: Response | None = None
-        self.started = False  # the task that waits for the response
+        self.answered = returned  # when the response became ready
+        self.response: Response | None = None  # None until it is ready
+        self.started = False  # the task that awaits the response has begun to run
 
 
 class KafkaConnection(asyncio.Protocol):
-    """One client's connection. It owns its tasks and cancels them when the client goes."""
+    """One Kafka client's connection: it reads requests, dispatches them, and writes the responses in request order.
+
+    It owns the tasks that await responses, and cancels them when the client disconnects.
+    """
 
     def __init__(
         self,
@@ -80,24 +93,24 @@ class KafkaConnection(asyncio.Protocol):
         self._frames: deque[tuple[int, memoryview, float]] = deque()  # API key, frame, and when it was received
         self._queued_bytes = 0  # of _frames
         self._accounted_bytes = 0  # of requests, at the last check
-        self._slots: deque[Slot] = deque()  # several Produce requests, or one of another API
-        self._ready_bytes = 0  # of answers in _slots
-        self._pieces: deque[list[Buffer]] = deque()  # of a large response over TLS, of which the client has read the beginning
+        self._slots: deque[Slot] = deque()  # started requests, oldest first: several Produce requests, or one of another API
+        self._ready_bytes = 0  # of the responses that are ready in _slots
+        self._pieces: deque[list[Buffer]] = deque()  # the unwritten rest of a large response over TLS
         self._unsent_bytes = 0  # of answers, at the last check
         self._tasks: dict[Slot, asyncio.Task[None]] = {}
         self._alone_bytes = 0  # of a request that is served alone, which keeps its frame until the response
         self._quick_apis: set[int] = set()  # whose last request from this client took little time
         self._uses_tls = listener.protocol.uses_tls
-        self._writable = True
+        self._writable = True  # False while the transport's write buffer is full
         self._reading = True
         self._pause: asyncio.TimerHandle | None = None  # a quota was exceeded
-        self._pump_is_due = self._send_is_due = False
-        self._gone = False
+        self._pump_is_due = self._send_is_due = False  # a callback to start requests, or to send responses, is scheduled
+        self._gone = False  # the connection was lost or refused
         self._transport: asyncio.Transport | None = None
         self._loop = asyncio.get_running_loop()
         self.received_at = self._loop.time()
         self.client = Client("?", listener.name)
-        self._must_authenticate: asyncio.TimerHandle | None = None  # set until it has
+        self._must_authenticate: asyncio.TimerHandle | None = None  # the deadline, until the client has authenticated
         if listener.protocol.uses_sasl:
             self._expect_authentication()
 
@@ -144,7 +157,10 @@ class KafkaConnection(asyncio.Protocol):
         self._account_requests(progress=bool(frames))
 
     def eof_received(self) -> None:
-        """A producer with acks=0 closes as soon as it has written. Its queued requests get no later turn, so they start now."""
+        """Start the queued Produce requests at once, because the client has closed its side of the connection.
+
+        A producer with acks=0 closes as soon as it has written, and its requests would otherwise be lost.
+        """
         while self._frames and not self._slots and self._frames[0][0] == PRODUCE and self._may_start():
             self._start_next()
 
@@ -161,9 +177,10 @@ class KafkaConnection(asyncio.Protocol):
         if self._transport is not None:
             self._transport.close()
 
-    # --- the way in
+    # --- starting requests
 
     def _account_requests(self, *, progress: bool) -> None:
+        """Report the bytes of this connection's unhandled requests to the node's budget, and enforce the budget."""
         held = self._reader.unfinished_bytes + self._queued_bytes + self._alone_bytes
         if (held or self._accounted_bytes) and not self._gone:
             self._accounted_bytes = held
@@ -171,7 +188,7 @@ class KafkaConnection(asyncio.Protocol):
             self._clients.check_bounds()
 
     def _pump(self) -> None:
-        """Start requests as long as this connection may have more at a time, a few in each turn of the loop."""
+        """Start the queued requests that may start now, a few in each turn of the event loop, and pause or resume reading."""
         if self._pump_is_due:
             self._read_if_room()
             return
@@ -198,6 +215,7 @@ class KafkaConnection(asyncio.Protocol):
                 self._pause = self._loop.call_at(self.client.throttled_until, self._end_pause)
 
     def _end_pause(self) -> None:
+        """Resume the connection if its throttle time is over. If the time was extended, a new timer is set."""
         self._pause = None
         if self._loop.time() >= self.client.throttled_until:
             self.client.throttled_until = 0.0
@@ -208,6 +226,7 @@ class KafkaConnection(asyncio.Protocol):
         self._pump()
 
     def _start_next(self) -> None:
+        """Start the first queued request. Close the connection if the request cannot be answered."""
         api_key, frame, received = self._frames.popleft()
         self._queued_bytes -= len(frame)
         try:
@@ -227,6 +246,7 @@ class KafkaConnection(asyncio.Protocol):
         return not self._slots or self._slots[-1].api_key == self._frames[0][0] == PRODUCE
 
     def _start(self, api_key: int, frame: memoryview, received: float) -> None:
+        """Dispatch a request and give it a slot. If its response is not ready at once, a task awaits it."""
         dispatched, self.client.received_at = self._now(), received
         result = self._dispatcher.dispatch(frame, self.client)
         slot = Slot(api_key, received, dispatched, self._now())
@@ -240,6 +260,7 @@ class KafkaConnection(asyncio.Protocol):
         self._tasks[slot] = self._loop.create_task(self._finish(slot, result))
 
     async def _finish(self, slot: Slot, result: Awaitable[Response]) -> None:
+        """Await a handler's response, put it into its slot, and start further requests."""
         # A task that is cancelled before its first step would drop the coroutine that it was to await.
         slot.started = True
         if self._gone:
@@ -264,7 +285,7 @@ class KafkaConnection(asyncio.Protocol):
     # --- authentication
 
     def _expect_authentication(self) -> None:
-        """Until then the client gets little memory, and little time."""
+        """Begin a SASL session, and limit the client's request size, pipelining and time until it has authenticated."""
         self.client.sasl = SaslSession()
         self._reader.max_bytes, self._pipelined_max = MESSAGE_BYTES_MAX, 1
         timeout_ms = self._config.authentication_timeout_ms
@@ -272,6 +293,7 @@ class KafkaConnection(asyncio.Protocol):
         self._must_authenticate = self._loop.call_later(timeout_ms / 1000, self.refuse, reason)
 
     def _heed_authentication(self, session: SaslSession) -> None:
+        """Close the connection if authentication has failed, or lift the initial limits if it has succeeded."""
         if session.failure:
             self._clients.log_refusal(self.client.host, session.failure)
             self._drop_all()
@@ -284,9 +306,10 @@ class KafkaConnection(asyncio.Protocol):
             self._pipelined_max = self._config.pipelined_requests_max
             self._clients.on_identified(self)
 
-    # --- the way out
+    # --- writing responses
 
     def _answer(self, slot: Slot, response: Response) -> None:
+        """Store a response in its slot, and write the responses that are ready, now or in the next turn of the event loop."""
         if self._gone:
             return
         if self._unsent_bytes:
@@ -338,7 +361,7 @@ class KafkaConnection(asyncio.Protocol):
             self._times.add(slot.api_key, slot.received, slot.dispatched, slot.returned, slot.answered, written)
 
     def account_answers(self) -> None:
-        """Update how much of the responses the client has not read yet."""
+        """Report to the node's budget how many bytes of responses this connection has not sent yet."""
         if self._gone or self._transport is None:
             return
         unsent = self._ready_bytes + self._transport.get_write_buffer_size()
@@ -349,10 +372,12 @@ class KafkaConnection(asyncio.Protocol):
             self._unsent_bytes = unsent
 
     def _read_if_room(self) -> None:
+        """Pause reading from the socket while the request queue is full or the client is throttled; otherwise resume it."""
         has_room = len(self._frames) < self._pipelined_max and self._queued_bytes < QUEUED_BYTES_MAX
         self._keep_reading(has_room and not self.client.throttled_until)
 
     def _keep_reading(self, wanted: bool) -> None:
+        """Resume or pause reading from the socket."""
         if self._transport is None or wanted is self._reading or self._transport.is_closing():
             return
         self._reading = wanted
@@ -372,11 +397,12 @@ class KafkaConnection(asyncio.Protocol):
             self._transport.abort()
 
     def refuse_after(self, delay_s: float, reason: object) -> None:
-        """Read nothing, and close the connection later."""
+        """Stop reading from the client, and close the connection after `delay_s`."""
         self._keep_reading(False)
         self._pause = self._loop.call_later(delay_s, self.refuse, reason)
 
     def _drop_all(self) -> None:
+        """Discard all queued requests and unsent responses, and release their bytes in the node's budgets."""
         if self._pause is not None:
             self._pause.cancel()
         self._frames.clear()
