@@ -1,4 +1,6 @@
-"""The machine: its ports, and their production implementations. Only `node` chooses an implementation.
+"""Access to the machine: the ports (clock, disk, store, peers) and their production implementations.
+
+Only `node` chooses an implementation.
 
 Change here: how a node accesses files, the store or other nodes.
 """

@@ -4,7 +4,7 @@ SCHEDSTAT = "/proc/thread-self/schedstat"  # ns on a CPU, ns of waiting for one,
 
 
 def read_waited_s() -> float | None:
-    """Seconds for which the calling thread was ready to run and had no CPU; None if the kernel does not count them."""
+    """Return the total seconds that the calling thread has waited for a CPU, or None if the kernel does not count them."""
     try:
         with open(SCHEDSTAT, "rb", buffering=0) as file:
             return int(file.read(128).split()[1]) / 1e9

@@ -14,7 +14,7 @@ READ_BYTES = 1 << 20
 
 @dataclass(frozen=True, slots=True)
 class Tls:
-    """Texts in PEM. Without `ca` the machine's CAs count."""
+    """The TLS settings of a connection to another cluster, as PEM texts. If `ca` is empty, the machine's CAs are trusted."""
 
     ca: str
     certificate: str
@@ -23,10 +23,13 @@ class Tls:
 
 
 class Line(Protocol):
-    """One connection. Its owner sets the timeouts, and closes it after any error."""
+    """A request-response connection to another cluster. Its owner sets the timeouts, and closes it after any error."""
 
     async def exchange(self, frame: bytes, bytes_max: int) -> bytes:
-        """The frames are without their sizes. Raises OSError."""
+        """Send a request frame, and return the response frame, both without their size prefix.
+
+        Raises OSError, also if the response is larger than `bytes_max`.
+        """
         ...
 
     def close(self) -> None: ...
@@ -36,10 +39,10 @@ Dial = Callable[[str, int, Tls | None], Awaitable[Line]]
 
 
 async def dial_tcp(host: str, port: int, tls: Tls | None) -> Line:
-    """Raises OSError."""
+    """Open a TCP connection to another cluster, with TLS if `tls` is given. Raises OSError."""
     try:
         return _TcpLine(*await asyncio.open_connection(host, port, ssl=tls and _context(tls), limit=READ_BYTES))
-    except (ValueError, OverflowError) as error:  # of a name, a port or a certificate
+    except (ValueError, OverflowError) as error:  # an invalid host name, port or certificate
         raise OSError(str(error)) from error
 
 
@@ -65,7 +68,7 @@ class _TcpLine:
 
 @lru_cache(maxsize=16)
 def _context(tls: Tls) -> ssl.SSLContext:
-    """It accepts what Java's clients accept: a CA need not be a root, or have keyUsage."""
+    """Build a client's TLS context. As in Java's clients, a trusted CA need not be a root, or have keyUsage."""
     context = ssl.create_default_context(cadata=tls.ca.encode("ascii", "ignore").decode() or None)
     context.verify_flags = context.verify_flags & ~ssl.VERIFY_X509_STRICT | ssl.VERIFY_X509_PARTIAL_CHAIN
     context.check_hostname = tls.verifies_host

@@ -1,11 +1,12 @@
 """A data directory on a real file system.
 
-    root/
-      lock          held (flock) by the one process that uses the directory; released by its death. Its text, always of 64
-                    bytes: the pid, and on the next line whether a sync failed (for the next process; see `has_failed_sync`)
-      name~         what a crash left of an atomic write; replaced by the next one, never listed
 
-Blocking calls release the interpreter's lock, so a sync in an executor thread lets the event loop go on.
+    root/
+      lock          locked (flock) by the one process that uses the directory, until it ends. The text always has 64 bytes: the
+                    pid, and on the next line whether a sync failed (for the next process; see `has_failed_sync`)
+      name~         a temporary file that a crash left during an atomic write; replaced by the next write, never listed
+
+Blocking calls release the GIL, so the event loop continues during a sync in another thread.
 """
 
 import errno
@@ -23,9 +24,9 @@ from quorumlog.host.ports import Buffer, DiskFile, InPlaceFile, StorageError, Vo
 from quorumlog.host.reclaimer import Reclaimer
 
 LOCK_NAME = "lock"
-SYNCED_TOGETHER_MIN = 3  # files: for fewer, one sync each is as quick, and leaves alone what waits for a write-back
-DIRTY_BYTES_MAX = 64 << 20  # of the machine: to save more at once would delay the other syncs on the device
-FEW_FILES = 16  # as for a new segment or log: they are then synced one by one
+SYNCED_TOGETHER_MIN = 3  # files: with fewer, separate syncs are as quick, and do not flush data that waits for a write-back
+DIRTY_BYTES_MAX = 64 << 20  # of the whole machine: writing more at once would delay the other syncs on the device
+FEW_FILES = 16  # with more files and directories, one syncfs is used even above DIRTY_BYTES_MAX; a new segment or log has fewer
 PIECE_BYTES, PIECES_MAX, PAUSE_MAX_S = 128 << 10, 128, 0.01  # a write-back saves each file in pieces, with pauses between them
 
 _BUFFERS_PER_CALL = 1024  # IOV_MAX on Linux
@@ -35,10 +36,10 @@ _UNFINISHED = "~"  # no topic may hold this character, so no partition's directo
 
 
 class RealDisk:
-    """Implements `Disk` below `root`. Its opener owns it: `close` gives up the lock on the directory."""
+    """Implements `Disk` for the directory `root`. The code that opens it calls `close`, which releases the directory's lock."""
 
     def __init__(self, root: str | os.PathLike[str], *, create: bool = False) -> None:
-        """Take the directory for this process. Raises StorageError if it is missing (unless `create`) or in use."""
+        """Lock the directory for this process. Raises StorageError if it is missing (unless `create`) or in use."""
         self.root = os.path.abspath(root)
         if create:
             _make_directories(self.root)
@@ -53,11 +54,12 @@ class RealDisk:
         self._has_page_cache = page_cache.is_used_for(os.path.join(self.root, LOCK_NAME))
 
     def check_syncs(self) -> None:
-        """Raises StorageError if the file system cannot make a file durable."""
+        """Check that the file system supports syncs, by syncing the lock file. Raises StorageError if it does not."""
         with _storage_errors("sync files in", self.root):
             sync_data(self._lock)
 
     def volume(self) -> Volume:
+        """Return the total and free bytes of the directory's file system; both are -1 if they cannot be read."""
         try:
             usage = shutil.disk_usage(self.root)
         except OSError:
@@ -65,7 +67,7 @@ class RealDisk:
         return Volume(usage.total, usage.free)
 
     def close(self) -> None:
-        """Let another process use the directory. Files that are still open stay usable, but nothing guards them."""
+        """Release the directory's lock, so that another process can use it. Open files stay usable, without that protection."""
         if self._lock >= 0:
             os.close(self._lock)
             self._lock = -1
@@ -127,7 +129,7 @@ class RealDisk:
 
     @property
     def can_sync_together(self) -> bool:
-        """Whether many files cost one sync; `FileSystem` says where."""
+        """Whether one `syncfs` call can sync many files on this file system. `file_system.py` lists the conditions."""
         return self._file_system.can_sync
 
     def sync_all(self, files: Sequence[DiskFile], directories: Sequence[str]) -> None:
@@ -186,14 +188,16 @@ class RealDisk:
             return os.stat(self._resolve(path)).st_dev
 
     def _note_failed_sync(self) -> None:
-        # In the page cache and nowhere else, like the bytes in doubt: what loses the note, a reboot, loses those too. It goes
-        # over bytes that are there already, so a full disk takes it; one that takes no write at all lets nobody lock it either.
+        """Record in the lock file that a sync failed, so that the next process does not trust the page cache."""
+        # The note need not be synced: a reboot that loses it also drops the suspect pages from the page cache. It overwrites
+        # existing bytes, so it works on a full disk. If a disk accepts no write at all, no process can lock it either.
         self._has_failed_sync = True
         if self._lock >= 0:
             with suppress(OSError):
                 _write_holder(self._lock, sync_failed=True)
 
     def _resolve(self, path: str) -> str:
+        """Return the absolute path for a path in the data directory. Raises ValueError if it would be outside."""
         parts = [part for part in path.split("/") if part not in ("", ".")]
         if path.startswith("/") or ".." in parts or "\0" in path:
             raise ValueError(f"the path {path!r} is not inside the data directory")
@@ -201,7 +205,7 @@ class RealDisk:
 
 
 class RealFile:
-    """Implements `DiskFile` over one descriptor in append mode, and `InPlaceFile` without that mode."""
+    """An open file that implements `DiskFile` in append mode, and `InPlaceFile` without that mode."""
 
     def __init__(
         self,
@@ -254,11 +258,15 @@ class RealFile:
         self._syncs.run(sync_data, self._fd)
 
     def take_new_pieces(self) -> range:
-        """Where the pieces begin that were appended since the last call. A sync may have saved some of them meanwhile."""
+        """Return the start positions of the pieces that were appended since the last call, at most the last PIECES_MAX.
+
+        A sync may have saved some of them meanwhile.
+        """
         start, self._written_back = self._written_back, self._size
         return range(start, self._written_back, PIECE_BYTES)[-PIECES_MAX:]
 
     def begin_writing(self, start: int) -> None:
+        """Let the kernel start writing the PIECE_BYTES at position `start` to the disk, without waiting for the result."""
         begin_writing(self._fd, start, PIECE_BYTES)
 
     def is_cached(self, offset: int, size: int) -> bool:
@@ -283,7 +291,10 @@ class RealFile:
 
 
 class _Syncs:
-    """Of one descriptor. Linux reports a failed write to it only once, but every thread that syncs it must get the error."""
+    """Serializes the syncs of one descriptor, and remembers a failure.
+
+    Linux reports a failed write only once for each descriptor, but every thread that syncs it must get the error.
+    """
 
     __slots__ = ("_error", "_lock", "_on_failed", "_path")
 
@@ -293,6 +304,7 @@ class _Syncs:
         self._error: OSError | None = None
 
     def run(self, sync: Callable[..., None], *arguments: int) -> None:
+        """Call `sync` with the arguments. Raises StorageError if this sync or any earlier one has failed."""
         with self._lock:
             try:
                 sync(*arguments)
@@ -304,7 +316,7 @@ class _Syncs:
 
 
 def _write_all(fd: int, buffers: Sequence[Buffer]) -> int:
-    """Write everything, however often the kernel takes only a part. The number of bytes."""
+    """Write all buffers, continuing after partial writes, and return the number of bytes."""
     size = missing = len(buffers[0]) if len(buffers) == 1 else sum(map(len, buffers))
     while missing:
         count = os.writev(fd, buffers[:_BUFFERS_PER_CALL])
@@ -315,7 +327,7 @@ def _write_all(fd: int, buffers: Sequence[Buffer]) -> int:
 
 
 def _behind(buffers: Sequence[Buffer], count: int) -> list[Buffer]:
-    """What is left of the buffers after their first `count` bytes."""
+    """Return the buffers without their first `count` bytes."""
     for index, buffer in enumerate(buffers):
         if count < len(buffer):
             return [memoryview(buffer)[count:], *buffers[index + 1 :]]
@@ -324,6 +336,7 @@ def _behind(buffers: Sequence[Buffer], count: int) -> list[Buffer]:
 
 
 def _make_directories(path: str) -> None:
+    """Create a directory and its missing parents, and sync the parent of each."""
     with _storage_errors("create directory", path):
         missing = []
         while not os.path.isdir(path):
@@ -335,7 +348,7 @@ def _make_directories(path: str) -> None:
 
 
 def _take_lock(root: str) -> tuple[int, bool]:
-    """The descriptor that holds the lock, and whether a sync failed in a process before."""
+    """Lock the data directory. Return the lock's descriptor, and whether a sync failed in an earlier process."""
     path = os.path.join(root, LOCK_NAME)
     with _storage_errors("open", path):
         fd = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
@@ -350,18 +363,19 @@ def _take_lock(root: str) -> tuple[int, bool]:
 
 
 def _read_holder(fd: int) -> list[str]:
+    """Return the lines of the lock file: the holder's pid, and the note about a failed sync."""
     return [line.strip() for line in os.pread(fd, _LOCK_BYTES, 0).decode("ascii", "replace").split("\n")]
 
 
 def _write_holder(fd: int, *, sync_failed: bool) -> None:
-    # One write over what is there: no death of the process leaves the file without the note that it had.
+    # A single write overwrites the old text, so a crash of the process cannot lose the note about a failed sync.
     text = f"{os.getpid()}\n{_SYNC_FAILED if sync_failed else ''}".ljust(_LOCK_BYTES - 1) + "\n"
     os.pwrite(fd, text.encode("ascii"), 0)
 
 
 @contextmanager
 def _storage_errors(action: str, path: str, but: type[OSError] | tuple[()] = ()) -> Iterator[None]:
-    """Turn the machine's errors into StorageErrors that name the file and the reason."""
+    """Turn each OSError in the block, except those of type `but`, into a StorageError that names the file and the reason."""
     try:
         yield
     except but:

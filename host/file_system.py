@@ -1,8 +1,8 @@
-"""One sync for everything on a file system.
+"""Syncs all files of a file system with one call, `syncfs`.
 
-A sync of each file waits for one commit of the file system's journal after the other; `syncfs` waits for one commit and one
-flush of the medium, however many files are dirty (1,000 files on ext4: 19 ms instead of 660). It also writes what others
-have dirty there: give a data directory a file system of its own.
+Separate syncs each wait for a commit of the file system's journal. `syncfs` waits for one commit and one flush of the device,
+however many files are dirty (1,000 files on ext4: 19 ms instead of 660). It also writes the dirty data of other programs, so a
+data directory should have a file system of its own.
 """
 
 import ctypes
@@ -10,8 +10,8 @@ import os
 import re
 from contextlib import suppress
 
-# What syncfs writes is on the medium here, and a failed write is its error too (Linux 5.8, `errseq_t` of the super block).
-# Elsewhere it may do nothing (FUSE), or not say what went wrong.
+# On these file systems syncfs makes the data durable, and reports failed writes (Linux 5.8, `errseq_t` of the super block). On
+# others it may do nothing (FUSE), or hide errors.
 _SUITABLE = {0xEF53: "ext4", 0x58465342: "xfs", 0x9123683E: "btrfs"}
 _LINUX_MIN = (5, 8)
 _LIBC = ctypes.CDLL(None, use_errno=True)
@@ -20,7 +20,10 @@ _STATFS_WORDS = 32  # more than any `struct statfs`, whose first word is the typ
 
 
 class FileSystem:
-    """The file system that holds a directory. Its opener owns it: it keeps a descriptor, which gets each error once."""
+    """A handle for syncing the whole file system that contains a directory.
+
+    It keeps a descriptor, to which the kernel reports each write error once. The code that opens it closes it.
+    """
 
     def __init__(self, directory: str) -> None:
         self._fd = os.open(directory, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
@@ -28,7 +31,7 @@ class FileSystem:
         self.can_sync = _can_sync(self._fd)
 
     def sync(self) -> None:
-        """Make everything on it durable. Blocking, without holding the interpreter's lock. Raises OSError."""
+        """Make all files of the file system durable. Blocks without holding the GIL. Raises OSError."""
         if _LIBC.syncfs(self._fd) != 0:
             number = ctypes.get_errno()
             raise OSError(number, os.strerror(number))
@@ -40,19 +43,23 @@ class FileSystem:
 
 
 def dirty_bytes() -> int:
-    """What all programs of this machine have written, and the kernel has not saved yet; 0 if it does not tell."""
+    """Return the bytes that all programs of this machine have written and the kernel has not saved yet; 0 if unknown."""
     with suppress(OSError), open("/proc/meminfo", "rb") as file:
         return 1024 * sum(map(int, re.findall(rb"^(?:Dirty|Writeback): +(\d+) kB", file.read(), re.MULTILINE)))
     return 0
 
 
 def begin_writing(fd: int, start: int, size: int) -> None:
-    """Let the kernel begin to save these bytes, so that the syncs of many files share a commit. Only a sync reports errors."""
+    """Let the kernel start writing a range of a file to the disk, so that the syncs of many files share a commit.
+
+    Errors are reported only by a later sync.
+    """
     if hasattr(_LIBC, "sync_file_range"):
         _LIBC.sync_file_range(fd, ctypes.c_int64(start), ctypes.c_int64(size), _SYNC_FILE_RANGE_WRITE)
 
 
 def _can_sync(fd: int) -> bool:
+    """Return whether `syncfs` is reliable for this kernel and the descriptor's file system."""
     release = re.match(r"(\d+)\.(\d+)", os.uname().release)
     if os.uname().sysname != "Linux" or release is None or (int(release[1]), int(release[2])) < _LINUX_MIN:
         return False

@@ -1,4 +1,4 @@
-"""Syncs, locks and permissions of files, done with what each system offers. All functions raise OSError."""
+"""Portable syncs, locks and permission checks of files. The functions may raise OSError."""
 
 import errno
 import os
@@ -20,7 +20,7 @@ _NOT_SUPPORTED = (errno.ENOTSUP, errno.EOPNOTSUPP, errno.ENOTTY, errno.EINVAL)
 
 
 def sync_data(fd: int) -> None:
-    """Make a file's content and size durable. Fails on a file system that cannot promise this."""
+    """Make a file's content and size durable. Fails on a file system that cannot guarantee this."""
     if _FULL_SYNC is not None:
         _fcntl.fcntl(fd, _FULL_SYNC)
     else:
@@ -28,7 +28,7 @@ def sync_data(fd: int) -> None:
 
 
 def sync_file(fd: int) -> None:
-    """Make a file durable with all its metadata, as far as the file system can: a network share may know only fsync."""
+    """Make a file and all its metadata durable, as far as the file system can: a network share may support only fsync."""
     if _FULL_SYNC is not None:
         try:
             _fcntl.fcntl(fd, _FULL_SYNC)
@@ -40,26 +40,32 @@ def sync_file(fd: int) -> None:
 
 
 def flush_drive(path: str) -> None:
-    """After a library's fsync: empty the cache of the drive that holds this path, on a system whose fsync does not."""
+    """Flush the cache of the drive that holds this path, on systems whose fsync does not (macOS).
+
+    Call it after a library's fsync.
+    """
     if _FULL_SYNC is not None:
         sync_path(path)
 
 
 def sync_path(path: str | Path) -> None:
-    """Like `sync_file`, for a file that is not open."""
+    """Open the file at `path`, and make it durable with `sync_file`."""
     with _opened(path, os.O_RDONLY if _fcntl else os.O_RDWR) as fd:  # Windows syncs only what is open for writing
         sync_file(fd)
 
 
 def sync_directory(path: str | Path) -> None:
-    """Make a directory's names durable. Windows has no call for that, and leaves them to the file system's journal."""
+    """Make a directory's entries durable. Windows has no call for that, and leaves it to the file system's journal."""
     if hasattr(os, "O_DIRECTORY"):
         with _opened(path, os.O_RDONLY | os.O_DIRECTORY) as fd:
             sync_file(fd)
 
 
 def replace_file(source: str | Path, target: str | Path) -> None:
-    """Like `os.replace`. Windows refuses that while a reader or a virus scanner has either file open: it gets two seconds."""
+    """Rename `source` over `target`, as `os.replace` does.
+
+    On Windows, retry for two seconds while a reader or a virus scanner has either file open.
+    """
     for pause_s in REPLACE_PAUSES_S:
         try:
             os.replace(source, target)
@@ -72,7 +78,10 @@ def replace_file(source: str | Path, target: str | Path) -> None:
 
 
 def try_lock(fd: int) -> bool:
-    """Take the exclusive lock of an open file, until it is closed or the process ends. False if the lock is not available."""
+    """Try to lock an open file exclusively, and return whether that succeeded.
+
+    The lock is held until the file is closed or the process ends.
+    """
     try:
         if _fcntl:
             _fcntl.flock(fd, _fcntl.LOCK_EX | _fcntl.LOCK_NB)
@@ -92,13 +101,13 @@ def directory_lock(path: Path) -> Iterator[bool]:
 
 
 def is_open_to_others(path: Path) -> bool:
-    """Whether the mode of this user's file lets others use it. The modes of Windows say nothing about that."""
+    """Return whether the current user owns the file and its mode gives other users access. Always False on Windows."""
     status = path.stat()
     return hasattr(os, "geteuid") and status.st_uid == os.geteuid() and bool(status.st_mode & 0o077)
 
 
 def ignores_case(directory: Path) -> bool:
-    """Whether names that differ only in case mean the same file here, as they usually do on macOS and Windows."""
+    """Return whether file names in this directory are case-insensitive, as they usually are on macOS and Windows."""
     with tempfile.NamedTemporaryFile(prefix=".case", dir=directory) as probe:
         return (directory / Path(probe.name).name.upper()).exists()
 
@@ -113,5 +122,8 @@ def _opened(path: str | Path, flags: int) -> Iterator[int]:
 
 
 def is_kept_name(path: Path) -> bool:
-    """Whether the system takes the last part of a path as it is. Windows drops dots at its end, and has devices such as `aux`."""
+    """Return whether the operating system uses the last part of a path unchanged.
+
+    Windows drops trailing dots, and reserves names of devices such as `aux`.
+    """
     return os.path.abspath(path) == os.path.join(os.path.abspath(path.parent), path.name)

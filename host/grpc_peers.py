@@ -1,9 +1,9 @@
-"""The other nodes over gRPC.
+"""Streams and calls between nodes, over gRPC.
 
     /quorumlog.Peer/<service>    bidirectional stream of opaque messages, one connection each
     /quorumlog.Call/<method>     one opaque request, one opaque answer; all calls to a node share a connection
 
-Each stream has a connection of its own, so that bulk never stands before control.
+Each stream has a connection of its own, so that bulk data never delays control messages.
 """
 
 import asyncio
@@ -36,13 +36,14 @@ PROBE_TIMEOUT_S = 0.5
 
 
 class GrpcPeers:
-    """Implements `Peers`. The node makes one, sets handlers and addresses, starts it and stops it at its end.
+    """Implements `Peers` over gRPC. The node creates one, sets its handlers and addresses, starts it, and finally stops it.
 
-    With credentials both sides prove who they are; without, everything stays on loopback. Lives on one event loop.
+    With credentials, both sides authenticate by certificates. Without them, only loopback is allowed. It is used on one event
+    loop only.
     """
 
     def __init__(self, *, cluster_id: str, node_id: NodeId, credentials: PeerCredentials | None = None) -> None:
-        """Raises Refused if the certificate is not this node's."""
+        """Prepare the connections of this node. Raises Refused if the certificate is not this node's."""
         if credentials:
             check_certificate(credentials.certificate_pem, cluster_id=cluster_id, node_id=node_id)
         self.cluster_id = cluster_id
@@ -71,12 +72,15 @@ class GrpcPeers:
         self._addresses[node_id] = (host, port)
 
     def renew(self, credentials: PeerCredentials) -> None:
-        """New connections use these. Both sides of a connection that exists have proved who they are already."""
+        """Use new certificates for future connections. Existing connections are authenticated already, and stay open."""
         assert self._tls, "there were none at the start"
         self._tls = PeerTls(credentials)
 
     async def start(self, host: str, port: int) -> int:
-        """Listen, on any free port if it is 0; the port. Raises ValueError for an address that needs certificates, or OSError."""
+        """Listen for other nodes, and return the port. With port 0, any free port is used.
+
+        Raises ValueError for an address that needs certificates, or OSError.
+        """
         if not self._tls and not is_loopback(host):
             raise ValueError(f"without certificates peers can only be served on loopback (such as 127.0.0.1), not on {host}")
         try:
@@ -119,21 +123,24 @@ class GrpcPeers:
             raise _gone(node_id, address, error) from error
 
     async def is_refused(self, node_id: NodeId) -> bool:
-        """One attempt, 0.5 s at most. A dying process closes one socket after the other: its port may refuse some ms later."""
+        """Return whether the node's port refuses a connection, in one attempt of at most 0.5 s.
+
+        A dying process closes its sockets one by one, so its port may begin to refuse only some ms after a stream has ended.
+        """
         if node_id not in self._addresses:
             return False
         host, port = self._addresses[node_id]
         try:
             async with asyncio.timeout(PROBE_TIMEOUT_S):
                 return await is_port_refused(await self._resolver.resolve(host), port)
-        except (OSError, UnicodeError):  # the second one for a name that DNS cannot have
+        except (OSError, UnicodeError):  # UnicodeError: the name is not valid in DNS
             return False
 
     def _hello(self, node_id: NodeId) -> Hello:
         return Hello(cluster_id=self.cluster_id, source=self.node_id, destination=node_id)
 
     def _address_of(self, node_id: NodeId) -> tuple[str, int]:
-        """Raises PeerGone if no connection to the node may be opened."""
+        """Return the host and port of a node. Raises PeerGone if no connection to it may be opened."""
         if self._stopped:
             raise PeerGone(f"node {node_id} gets no more requests: this node has stopped its peer connections")
         if node_id not in self._addresses:
@@ -144,7 +151,7 @@ class GrpcPeers:
         return host, port
 
     async def _open(self, link: Link, node_id: NodeId, address: tuple[str, int], path: str) -> OpenedStream:
-        """Connect, and exchange hellos."""
+        """Connect to a node, open a stream on `path`, and exchange hellos."""
         name, tls = node_name(node_id), self._tls.of_client if self._tls else None
         headers = request_headers(path, self._hello(node_id).to_metadata(), authority=name, uses_tls=tls is not None)
         stream = OpenedStream(node_id, link, link.open(headers))
@@ -153,13 +160,13 @@ class GrpcPeers:
         hello = self._hello_in(await stream.headers(), path)
         if hello.source != node_id:
             raise Refused(f"node {hello.source} answered")
-        if self._stopped:  # meanwhile, so that `stop` did not know of this stream
+        if self._stopped:  # `stop` ran during the handshake, and did not know of this stream
             raise PeerGone("this node has stopped its peer connections")
         self._streams.add(stream)
         return stream
 
     def _hello_in(self, fields: Fields, path: str) -> Hello:
-        """Raises Refused unless there is one for this node."""
+        """Return the hello in these headers. Raises Refused if it is missing, or not addressed to this node."""
         hello = Hello.from_metadata(metadata_in(fields))
         check_hello(hello, cluster_id=self.cluster_id, node_id=self.node_id, allows_own_id=path == STREAMS + IDENTITY)
         return hello
@@ -176,7 +183,7 @@ class GrpcPeers:
             refuse(link, stream_id, error)
 
     def _admit(self, link: Link, fields: Fields) -> NodeId:
-        """The id of the node that sent the request. Raises RpcError if it is not welcome."""
+        """Authenticate a request, mark its link as trusted, and return the sender's node id. Raises RpcError to refuse it."""
         proven = [ssl.DER_cert_to_PEM_cert(link.certificate).encode()] if link.certificate else []
         try:
             hello = self._hello_in(fields, fields.get(":path", ""))
@@ -188,7 +195,7 @@ class GrpcPeers:
         return hello.source
 
     def _begin(self, link: Link, stream_id: int, path: str, source: NodeId) -> None:
-        """Start the handler. Raises RpcError."""
+        """Start a task that runs the handler of the stream or call at `path`. Raises RpcError if the request is not served."""
         if self._stopped:
             raise RpcError(Status.UNAVAILABLE, f"node {self.node_id} is stopping")
         if len(self._handling) >= CONCURRENT_RPCS_MAX:

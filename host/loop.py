@@ -13,7 +13,7 @@ _uvloop = optional_module("uvloop")  # it has no build for Windows
 
 
 def run(main: Coroutine[Any, Any, T]) -> T:
-    """Run `main` to its end on uvloop, as `asyncio.run` does on the standard loop: what it left behind is cancelled."""
+    """Run `main` to completion as `asyncio.run` does, on uvloop if that is installed. Remaining tasks are cancelled."""
     with asyncio.Runner(
         loop_factory=_uvloop.new_event_loop if _uvloop else lambda: asyncio.SelectorEventLoop(Selector())
     ) as runner:

@@ -1,4 +1,4 @@
-"""glibc's allocator, tuned for megabyte buffers that come and go."""
+"""Tunes glibc's allocator for short-lived buffers of about a megabyte."""
 
 import ctypes
 import logging
@@ -19,7 +19,10 @@ _SETTINGS = {
 
 
 def tune_malloc() -> bool:
-    """Call once at the start of a process, before any large allocation. False, and a line in the log, if this is not glibc."""
+    """Make glibc's malloc keep freed memory for reuse, and return whether it accepted all settings.
+
+    Call it once at the start of a process, before any large allocation. With another C library, it logs a line and returns False.
+    """
     library, version = platform.libc_ver()
     if library != "glibc":
         logger.info("malloc stays as it is: the C library is %s, not glibc", library or "unknown")
@@ -32,6 +35,9 @@ def tune_malloc() -> bool:
 
 
 def release_freed_memory() -> None:
-    """glibc keeps what a thread has freed in that thread's arena, and later threads may use other arenas."""
+    """Return freed heap memory to the operating system, if the C library has `malloc_trim`.
+
+    glibc keeps what a thread has freed in that thread's arena, and later threads may use other arenas.
+    """
     if os.name == "posix" and (trim := getattr(ctypes.CDLL(None), "malloc_trim", None)):
         trim(ctypes.c_size_t(0))

@@ -36,9 +36,9 @@ REQUESTS_OF_CALL_MAX = 16
 
 
 class BucketObjects:
-    """Implements `ObjectStore`, and learns from the responses what its server can do.
+    """Implements `ObjectStore` for a cloud bucket, and detects from the responses which features its server supports.
 
-    A put is one request, because unfinished multipart uploads would stay unseen, and cost money.
+    A put is a single request, because unfinished multipart uploads would go unnoticed, and cost money.
     """
 
     def __init__(self, url: ObjectUrl, credentials: Mapping[str, str], *, timeout_s: float) -> None:
@@ -48,10 +48,10 @@ class BucketObjects:
         self._clients = Clients(url, credentials, timeout_s=timeout_s)
         self._client = self._writer = self._verified_writer = self._clients.plain
         self._threads = ObjectThreads(REQUESTS_MAX)
-        self._unprobed = list(self._clients.checksums)  # the cheapest first
-        self._checks_checksum = False
-        self._has_bucket = False
-        self._has_conditions: bool | None = None
+        self._unprobed = list(self._clients.checksums)  # the kinds of checksum that were not tried yet, the cheapest first
+        self._checks_checksum = False  # the server has rejected a wrong checksum, so uploads need not be read back
+        self._has_bucket = False  # a request has succeeded, so the bucket exists
+        self._has_conditions: bool | None = None  # whether the server accepts create-only puts; None until one was tried
         self._has_bulk_delete = url.scheme != "gs"
         self._has_copy = url.scheme != "az"  # Azure may finish a copy after its response, and obstore does not wait
 
@@ -151,13 +151,14 @@ class BucketObjects:
         return sorted(path.rpartition("/")[2] for path in listing["common_prefixes"])
 
     def close(self) -> None:
-        """obstore closes its connections when the last reference is dropped."""
+        """End the idle threads. obstore closes its connections when the last reference to a client is dropped."""
         self._threads.close()
 
     def _path(self, key: str) -> str:
         return self._prefix + check_key(key)
 
     async def _put(self, client: Client, key: str, data: Buffer, *, create_only: bool = False) -> None:
+        """Upload an object with this client. If the server does not support `create_only`, overwrite instead."""
         if create_only and self._has_conditions is not False:
             try:
                 await self._request(client.put, self._path(key), data, mode="create", use_multipart=False)
@@ -171,11 +172,17 @@ class BucketObjects:
         await self._request(client.put, self._path(key), data, use_multipart=False)
 
     async def _probe(self, key: str, data: Buffer) -> bool:
-        """Choose the cheapest checksum that the server checks, or else the cheapest that it accepts.
+        """Upload an object while testing which checksums the server verifies. Return False, without an upload, if no test is due.
+
+        The aim is the cheapest checksum that the server verifies, or else the cheapest that it accepts. For example, with a
+        server that ignores CRC-64 and verifies SHA-256:
+
+            first key    wrong CRC-64    accepted: the object is stored, and the caller reads it back
+            second key   wrong SHA-256   rejected as a wrong checksum
+                         right SHA-256   accepted: later uploads send SHA-256, and are not read back
 
         The probes have the caller's key and bytes, so they need no other permission, and leave nothing to delete. Some servers
         limit or forbid overwrites, so the first put that is accepted is the upload, and the next key continues the search.
-        Returns whether the object is stored.
         """
 
         async def refusal_of(client: Client) -> Failure | None:
@@ -207,13 +214,14 @@ class BucketObjects:
         return True
 
     async def _read_first_byte(self, key: str) -> None:
+        """Read one byte of an object, only to raise the error that explains why it cannot be read."""
         async with self._call("read", key):
             refusal = await _refusal(self._request(self._client.get_range, self._path(key), start=0, length=1))
             if refusal and not refusal.is_beyond_end:
                 raise refusal
 
     async def _size_or_none(self, key: str) -> int | None:
-        """Also for the keys of other programs, which may have any characters."""
+        """Return an object's size, or None if it is missing. The key is not validated: other programs may use any characters."""
         async with self._call("read", key):
             try:
                 return int((await self._request(self._client.head, self._prefix + key))["size"])
@@ -223,6 +231,8 @@ class BucketObjects:
                 return None
 
     async def _delete_each(self, keys: Sequence[str]) -> None:
+        """Delete the objects with one request each. If some are locked, delete the others, and then raise ObjectLocked."""
+
         async def lock_of(key: str) -> ObjectLocked | None:
             try:
                 await self.delete(key)
@@ -234,7 +244,10 @@ class BucketObjects:
             raise locked
 
     async def _objects(self, entries: Sequence[Mapping[str, Any]]) -> Sequence[ObjectInfo]:
-        """A web console makes a folder as an empty object `NAME/`. obstore lists it as `NAME`, which does not exist."""
+        """Convert the entries of a listing to `ObjectInfo`, leaving out the markers of folders.
+
+        A web console creates a folder as an empty object `NAME/`. obstore lists it as `NAME`, which does not exist.
+        """
         found = [
             ObjectInfo(one["path"].removeprefix(self._prefix), one["size"], int(one["last_modified"].timestamp() * 1000))
             for one in entries
@@ -243,6 +256,8 @@ class BucketObjects:
         return [one for one in found if one.size or sizes[one.key] == 0]
 
     async def _request(self, function: Callable[..., T], *arguments: Any, **options: Any) -> T:
+        """Call a blocking function of obstore in a thread, and wrap its errors in `Failure`."""
+
         def send() -> T:
             try:
                 return function(*arguments, **options)
@@ -257,6 +272,7 @@ class BucketObjects:
 
     @asynccontextmanager
     async def _call(self, action: str, key: str) -> AsyncIterator[None]:
+        """Apply the store's timeout to the block, and turn a `Failure` into an ObjectStoreError that names the action and key."""
         where = f"{self.url}/{key}"
         try:
             async with asyncio.timeout(self._timeout_s):
@@ -268,7 +284,7 @@ class BucketObjects:
 
 
 async def _refusal(request: Awaitable[object]) -> Failure | None:
-    """The server's final refusal, or None after a success. A temporary failure is raised."""
+    """Await a request, and return the server's permanent refusal, or None after a success. A temporary failure is raised."""
     try:
         await request
     except Failure as failure:

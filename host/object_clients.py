@@ -33,16 +33,17 @@ _ENVIRONMENT = threading.Lock()
 
 
 class Checksum(NamedTuple):
-    """Clients that send one kind of checksum with each put."""
+    """Two clients for one kind of checksum: one sends the right checksum with each put, the other a wrong one as a probe."""
 
     right: Client
     wrong: Client
 
 
 class Clients:
-    """A client has fixed headers, so each kind of request has its own. Making one blocks for 5 ms, so all are made at once.
+    """The obstore clients of one bucket: for plain requests, for bulk deletes, and for each kind of checksum.
 
-    obstore can send checksums only to S3.
+    A client has fixed headers, so each kind of request has its own. Creating one blocks for 5 ms, so all are created at the
+    start. obstore can send checksums only to S3.
     """
 
     def __init__(self, url: ObjectUrl, credentials: Mapping[str, str], *, timeout_s: float) -> None:
@@ -54,7 +55,7 @@ class Clients:
             secrets = [*credentials.values(), *(value for name, value in variables.items() if _SECRET_VARIABLE.fullmatch(name))]
             self.secrets = sorted(filter(None, secrets), key=len, reverse=True)
             self._config, self._options = _settings(url, credentials)
-            self.identity = (url.scheme, url.bucket, self._config, variables)  # if it is equal, one can replace the other
+            self.identity = (url.scheme, url.bucket, self._config, variables)  # clients with equal identities are interchangeable
             self.plain = self.bulk = self._client()
             self.checksums: tuple[Checksum, ...] = ()  # the cheapest first
             if url.scheme == "s3":
@@ -83,7 +84,10 @@ class Clients:
 
 @contextmanager
 def _without_account_variables() -> Iterator[None]:
-    """obstore reads the environment when a client is made, and has no setting that removes a value, such as a session token."""
+    """Remove the environment variables of cloud accounts during the block.
+
+    obstore reads the environment when a client is created, and has no setting that removes a value, such as a session token.
+    """
     hidden = {name: os.environ.pop(name) for name in list(os.environ) if _OF_ACCOUNT.fullmatch(name)}
     try:
         yield
@@ -92,7 +96,7 @@ def _without_account_variables() -> Iterator[None]:
 
 
 def _settings(url: ObjectUrl, credentials: Mapping[str, str]) -> tuple[dict[str, str], dict[str, object]]:
-    """Those of the store, and those of its connections."""
+    """Return obstore's configuration of the store, and its options for the HTTP connections."""
     config = {**url.options, **credentials}
     endpoint = _endpoint(url.scheme, config)
     if url.scheme == "s3" and endpoint:
@@ -116,7 +120,10 @@ def _certificates(ca_file: str) -> bytes:
 
 
 def _check_environment(scheme: str) -> None:
-    """A secret that was made with `echo`, or read from a file of Windows, ends with a line break."""
+    """Raise ObjectStoreError if a credential or region in the environment has outer spaces or unprintable characters.
+
+    A secret that was written with `echo`, or read from a Windows file, ends with a line break.
+    """
     pattern = _ONE_WORD_VARIABLES.get(scheme)
     for name, value in os.environ.items():
         if pattern and pattern.fullmatch(name) and (value != value.strip() or not value.isprintable()):
@@ -136,7 +143,10 @@ def _is_on(config: Mapping[str, str], name: str) -> bool:
 
 
 def _check_place_of_bucket(bucket: str, endpoint: str, config: Mapping[str, str]) -> None:
-    """With these mistakes the server would take the prefix for the bucket, or the bucket for a part of the prefix."""
+    """Raise ObjectStoreError if the endpoint lacks the bucket's name in virtual-hosted style, or repeats it in path style.
+
+    With these mistakes the server would take the prefix for the bucket, or the bucket for a part of the prefix.
+    """
     parts = urlsplit(endpoint)
     if _is_on(config, "virtual_hosted_style_request"):
         if not f"{parts.hostname}.".startswith(f"{bucket.lower()}."):
@@ -146,7 +156,10 @@ def _check_place_of_bucket(bucket: str, endpoint: str, config: Mapping[str, str]
 
 
 def _require_keys(url: str, endpoint: str, config: Mapping[str, str]) -> None:
-    """Without keys obstore asks Amazon's metadata service, whose credentials are of no use for another server."""
+    """Raise ObjectStoreError if a server other than Amazon's needs credentials, and none are configured.
+
+    Without keys, obstore would query Amazon's metadata service, whose credentials are of no use for another server.
+    """
     names = ("access_key_id", "web_identity_token_file", "container_credentials_full_uri")
     has_keys = any(config.get(name) or os.environ.get(f"AWS_{name.upper()}") for name in names)
     is_amazon = (urlsplit(endpoint).hostname or "").endswith((".amazonaws.com", ".amazonaws.com.cn"))

@@ -36,7 +36,7 @@ from quorumlog.host.objects import (
 from quorumlog.host.ports import Buffer
 
 T = TypeVar("T")
-THREADS = 8  # of its own: a file server that hangs must not hold the threads that sync the logs
+THREADS = 8  # a separate pool: a file server that hangs must not block the threads that sync the logs
 _SORTED_AT_ONCE = 4096
 _CANNOT_COPY = (errno.EXDEV, errno.ENOSYS, errno.EOPNOTSUPP, errno.EINVAL, errno.EPERM)
 _UNFINISHED = "~"
@@ -44,7 +44,7 @@ _OF_FILE_SYSTEM = ("lost+found", ".snapshot")  # at the top of a new mount
 
 
 class DirectoryObjects:
-    """Implements `ObjectStore` below `root`, which the first put creates. Reading changes nothing."""
+    """Implements `ObjectStore` with files below `root`, which the first put creates. Reads create and change nothing."""
 
     def __init__(self, root: str | os.PathLike[str], *, timeout_s: float = TIMEOUT_S) -> None:
         self._root = Path(os.path.abspath(root))  # resolving links would wait for a file server that hangs
@@ -52,7 +52,8 @@ class DirectoryObjects:
         self._timeout_s = timeout_s
         self._threads = ObjectThreads(THREADS)
         self._cannot_copy_from: set[str] = set()
-        self._landmark: Path | None = None  # a folder at the top that had an object. Folders are never deleted.
+        # a top-level folder that had an object; folders are never deleted, so if it is missing, the mount is gone
+        self._landmark: Path | None = None
 
     async def put(self, key: str, data: Buffer, *, create_only: bool = False) -> None:
         def write() -> None:
@@ -136,7 +137,7 @@ class DirectoryObjects:
 
     @contextmanager
     def _new_file(self, key: str, *, create_only: bool = False) -> Iterator[BinaryIO]:
-        """The caller fills and syncs the file. Unless that fails, it becomes the object."""
+        """Yield a temporary file, which the caller fills and syncs. If the block succeeds, the file becomes the object `key`."""
         path = self._path(key)
         created = [directory for directory in path.parents if not directory.is_dir()]
         for directory in reversed(created):
@@ -158,6 +159,7 @@ class DirectoryObjects:
                 break
 
     def _remove(self, keys: Sequence[str]) -> None:
+        """Delete the files of these keys, and sync their directories. ObjectLocked is raised after the others are deleted."""
         changed, locked = set(), None
         for path in map(self._root.joinpath, keys):
             try:
@@ -178,6 +180,7 @@ class DirectoryObjects:
             yield from (entry for entry in entries if prefix or entry.name not in _OF_FILE_SYSTEM)
 
     def _walk(self, prefix: str, after: str) -> Iterator[ObjectInfo]:
+        """Yield the objects below the folder `prefix` whose keys are greater than `after`, sorted by key."""
         for name in _in_order(f"{entry.name}/" if entry.is_dir() else entry.name for entry in self._entries(prefix)):
             key = prefix + name
             if name.endswith("/"):
@@ -188,7 +191,10 @@ class DirectoryObjects:
                     yield ObjectInfo(key, status.st_size, status.st_mtime_ns // 1_000_000)
 
     def _while_mounted(self, action: str, key: str, work: Callable[[], T]) -> T:
-        """A mount point without its mount is an ordinary directory. It would take objects that the next mount hides."""
+        """Run `work`, and check before and after it that the store's file system is still mounted.
+
+        A mount point without its mount is an ordinary directory. It would accept objects that the next mount hides.
+        """
         self._check_mounted()
         try:
             result = work()
@@ -203,6 +209,7 @@ class DirectoryObjects:
             raise ObjectStoreError(f"{self._landmark} has disappeared: check that {self.url} is mounted")
 
     async def _run(self, action: str, key: str, work: Callable[[], T]) -> T:
+        """Run `work` in a thread within the store's timeout, and turn its errors into ObjectStoreErrors."""
         try:
             async with asyncio.timeout(self._timeout_s):
                 return await self._threads.run(lambda: self._while_mounted(action, key, work))
@@ -220,7 +227,10 @@ def _sync(file: BinaryIO) -> None:
 
 
 def _read_uncached(file: BinaryIO) -> Iterator[bytes]:
-    """The file must be synced, because the kernel keeps dirty pages. O_DIRECT costs three times the CPU."""
+    """Yield a file's content in pieces, read from the device and not from the page cache.
+
+    The file must be synced, because the kernel keeps dirty pages. O_DIRECT would cost three times the CPU.
+    """
     if hasattr(os, "posix_fadvise"):
         os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
     with open(file.fileno(), "rb", buffering=0, closefd=False) as unbuffered:
@@ -238,7 +248,10 @@ def _copy(source: BinaryIO, target: BinaryIO, size: int) -> None:
 
 
 def _in_order(names: Iterator[str]) -> Iterator[str]:
-    """Sorting or freeing a long list holds the GIL, so short lists are merged, and emptied on the way."""
+    """Return the names in sorted order, without holding the GIL for long.
+
+    Sorting or freeing a long list holds the GIL, so short sorted lists are merged, and emptied on the way.
+    """
 
     def emptying(run: list[str]) -> Iterator[str]:
         while run:

@@ -1,4 +1,4 @@
-"""Why a request to a bucket has failed. obstore reports the status and the server's response only in the text of its errors."""
+"""Classifies the failed requests to a bucket. obstore reports the status and the server's response only in its error texts."""
 
 import re
 from collections.abc import Sequence
@@ -47,7 +47,7 @@ _EXPLANATIONS = (
 
 
 class Failure(Exception):
-    """An error of obstore. `BucketObjects` reacts to it, or turns it into an error of the port."""
+    """A parsed error of obstore. `BucketObjects` handles it, or turns it into an `ObjectStoreError`."""
 
     def __init__(self, error: BaseException) -> None:
         text, _, details = str(error).partition("\n\nDebug source:")
@@ -79,6 +79,7 @@ class Failure(Exception):
 
     @property
     def may_lack_checksum(self) -> bool:
+        """Whether the server may have refused the request because it had no checksum."""
         return self._says("InvalidRequest|MissingContentMD5")
 
     @property
@@ -95,6 +96,7 @@ class Failure(Exception):
         return not self._status and self._says("HTTP error") and not self._explanation()
 
     def error(self, action: str, where: str, secrets: Sequence[str]) -> ObjectStoreError:
+        """Return the ObjectStoreError of the matching subclass, with a message in which the `secrets` are hidden."""
         if action == "read" and self.is_missing:
             return NoSuchObject(f"{where} does not exist")
         text = f"cannot {action} {where}: {self._cause(secrets)}"
@@ -119,5 +121,8 @@ class Failure(Exception):
         return next((words for pattern, words in _EXPLANATIONS if self._says(pattern)), "")
 
     def _says(self, pattern: str) -> bool:
-        """Keys do not count, because a topic may be named like an error."""
+        """Return whether the error text matches a pattern.
+
+        URLs and keys are ignored, because a topic may be named like an error.
+        """
         return re.search(pattern, _PLACE.sub("", self._text), re.IGNORECASE) is not None

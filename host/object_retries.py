@@ -1,4 +1,4 @@
-"""Backoff for commands, which must outlast minutes in which their object store is unavailable. Nodes have their own."""
+"""Retries with backoff for commands, which must survive minutes without their object store. Nodes have their own retries."""
 
 import random
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
@@ -17,7 +17,10 @@ NOTICE_INTERVAL_S = 10.0
 
 
 class Retries:
-    """For the calls to one store. If its server has never responded, the address is probably wrong, and the call fails."""
+    """Retries the calls to one object store with exponential backoff, while the store is unavailable.
+
+    If its server has never responded, the address is probably wrong, and the call fails at once.
+    """
 
     def __init__(self, notify: Callable[[str], None]) -> None:
         self._notify = notify
@@ -25,6 +28,7 @@ class Retries:
         self._quiet_until = monotonic()
 
     async def run(self, attempt: Callable[[], Awaitable[T]]) -> T:
+        """Return the result of `attempt`, repeating it after StoreUnavailable for up to RETRY_S."""
         deadline, backoff_s = monotonic() + RETRY_S, BACKOFF_MIN_S
         while True:
             try:
@@ -49,7 +53,10 @@ class Retries:
 
 
 class RetryingObjects:
-    """Implements `ObjectStore` with another one, which it owns. `notify` gets a line for the user while calls wait."""
+    """An `ObjectStore` that wraps and owns another one, and retries its calls while it is unavailable.
+
+    `notify` gets a line for the user while calls wait.
+    """
 
     def __init__(self, store: ObjectStore, notify: Callable[[str], None]) -> None:
         self.url = store.url

@@ -7,9 +7,10 @@ from quorumlog.host.objects import TIMEOUT_S, ObjectStore
 
 
 def open_object_store(url: str, credentials: Mapping[str, str] | None = None, *, timeout_s: float = TIMEOUT_S) -> ObjectStore:
-    """Return a client of the store, without sending a request. `credentials` have obstore's names, such as `access_key_id`.
+    """Return a client of the object store at `url`, without sending a request.
 
-    If there are any, the environment provides only the region and the CA: no key, token, account or endpoint.
+    `credentials` have obstore's names, such as `access_key_id`. If there are any, the environment provides only the region and
+    the CA: no key, token, account or endpoint.
     """
     parsed = parse_object_url(url)
     if not parsed.scheme:

@@ -11,7 +11,9 @@ IDLE_S = 30.0
 
 
 class ObjectThreads:
-    """Threads start on demand, and end when they are idle. Several event loops may use them at once.
+    """A pool of daemon threads for blocking calls to an object store.
+
+    Threads start on demand, and end when they are idle. Several event loops may use the pool at once.
 
     Unlike a `ThreadPoolExecutor`, they do not delay the exit of the process while a server hangs, and work that is cancelled
     before it starts releases its data at once. So the queue is no longer than the number of waiting callers.
@@ -47,6 +49,7 @@ class ObjectThreads:
             pass
 
     def _serve_one(self) -> bool:
+        """Wait for one piece of work, and run it. Return False if there was none, so that the thread must end."""
         with self._changed:
             if not self._waiting:
                 self._idle += 1

@@ -44,7 +44,7 @@ class ObjectUrl:
         return f"{self.scheme}://{self.bucket}/{self.path}".rstrip("/") if self.scheme else self.path
 
     def overlaps(self, other: "ObjectUrl") -> bool:
-        """Whether one prefix may contain the other. Endpoints are ignored, because a server can have many names."""
+        """Return whether one store's prefix may contain the other's. Endpoints are ignored: a server can have many names."""
         places = (str(one) if one.scheme else os.path.realpath(one.path) for one in (self, other))
         short, long = sorted((place.rstrip("/") + "/" for place in places), key=len)
         return long.startswith(short)
@@ -59,7 +59,10 @@ def is_relative(text: str) -> bool:
 
 
 def parse_object_url(text: str) -> ObjectUrl:
-    """Raises ObjectStoreError. Its text does not repeat the URL, which may contain a password by mistake."""
+    """Parse and validate the URL or directory path of an object store.
+
+    Raises ObjectStoreError. Its text does not repeat the URL, which may contain a password by mistake.
+    """
     if not text.strip():
         raise ObjectStoreError("the URL of the object store is empty")
     if not is_url(text):
@@ -96,5 +99,5 @@ def parse_object_url(text: str) -> ObjectUrl:
 
 
 def _without_slash_before_drive(path: str) -> str:
-    """On Windows, file:///C:/backups is C:/backups."""
+    """Remove the slash before a Windows drive letter: file:///C:/backups is C:/backups."""
     return path[1:] if os.path.splitdrive(path[1:])[0].endswith(":") else path

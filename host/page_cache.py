@@ -14,7 +14,7 @@ _SCRATCH = memoryview(bytearray(64 << 10))  # only written
 _MAP_FAILED = ctypes.c_void_p(-1).value
 _IS_CACHED = bytes(value & 1 for value in range(256))  # the other bits of mincore's result are undefined
 
-_LIBC = ctypes.PyDLL(None)  # these calls do not wait, so they keep the interpreter's lock
+_LIBC = ctypes.PyDLL(None)  # these calls do not block, so they keep the GIL
 _LIBC.mmap.restype = ctypes.c_void_p
 _LIBC.mmap.argtypes = (ctypes.c_void_p, ctypes.c_size_t, ctypes.c_int, ctypes.c_int, ctypes.c_int, ctypes.c_long)
 _LIBC.mincore.argtypes = (ctypes.c_void_p, ctypes.c_size_t, ctypes.c_char_p)
@@ -22,7 +22,7 @@ _LIBC.munmap.argtypes = (ctypes.c_void_p, ctypes.c_size_t)
 
 
 def is_cached(fd: int, offset: int, size: int) -> bool:
-    """Whether all pages of this range, which lies within the file, are in memory. True if the kernel does not tell."""
+    """Return whether a range, which must lie within the file, is entirely in the page cache. True if that is unknown."""
     if size <= len(_SCRATCH) and hasattr(os, "RWF_NOWAIT"):
         try:
             return os.preadv(fd, [_SCRATCH[:size]], offset, os.RWF_NOWAIT) == size
@@ -46,20 +46,23 @@ def _has_all_pages(fd: int, offset: int, size: int) -> bool:
 
 
 def is_file_cached(path: str) -> bool:
-    """True also if the file is missing."""
+    """Return whether a whole file is in the page cache. Also True if the file cannot be opened."""
     with suppress(OSError), open(path, "rb", buffering=0) as file:
         return is_cached(file.fileno(), 0, os.fstat(file.fileno()).st_size)
     return True
 
 
 def is_used_for(path: str) -> bool:
-    """Whether the file system keeps this small file in the page cache. ZFS has a cache of its own, which cannot be asked."""
+    """Return whether the file system uses the page cache, by reading this small file and checking that it is then cached.
+
+    ZFS has a cache of its own, which cannot be queried.
+    """
     prefetch(path, 0, mmap.PAGESIZE)
     return is_file_cached(path)
 
 
 def prefetch(path: str, offset: int, size: int) -> None:
-    """Blocking. Errors are ignored, because the read that follows reports them."""
+    """Read a range of a file into the page cache. Blocks. Errors are ignored, because the read that follows reports them."""
     with suppress(OSError), open(path, "rb", buffering=0) as file:
         for start in range(offset, offset + size, _PIECE_BYTES):
             os.pread(file.fileno(), min(_PIECE_BYTES, offset + size - start), start)

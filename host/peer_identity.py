@@ -1,4 +1,4 @@
-"""Who speaks between two nodes: the hello that opens every stream and call, and the certificate that must agree with it.
+"""Authentication between nodes: the hello that opens every stream and call, and the certificate that must match it.
 
 The hello travels as gRPC metadata, both ways, so that it is judged before the first message:
 
@@ -31,12 +31,12 @@ NODES_MAX = IDS_PER_HOST - 1  # of a host
 
 
 class Refused(Exception):
-    """The other side is not who it should be. The message names what was seen and what is allowed."""
+    """A peer's hello or certificate is not acceptable. The message names what was seen and what is allowed."""
 
 
 @dataclass(frozen=True, slots=True)
 class PeerCredentials:
-    """What a node proves itself with, and whom it believes. All in PEM."""
+    """A node's certificate and private key, and the CA by which it verifies other nodes. All are in PEM."""
 
     ca_pem: bytes
     certificate_pem: bytes
@@ -44,7 +44,7 @@ class PeerCredentials:
 
     @classmethod
     def read(cls, directory: str | Path, node_id: NodeId) -> "PeerCredentials":
-        """From `ca.pem`, `node-<id>.pem` and `node-<id>.key`, or those of its host. Raises OSError naming the file."""
+        """Read `ca.pem`, `node-<id>.pem` and `node-<id>.key`, or the files of the node's host. Raises OSError naming the file."""
         folder, name = Path(directory), certificate_name(directory, node_id)
         return cls(
             ca_pem=(folder / "ca.pem").read_bytes(),
@@ -54,7 +54,10 @@ class PeerCredentials:
 
 
 def check_pair(credentials: PeerCredentials) -> None:
-    """Raises Refused if the files do not belong together, perhaps because only some of them have been replaced yet."""
+    """Check that the certificate, key and CA can be parsed, and that the key belongs to the certificate.
+
+    Raises Refused otherwise, for example if only some of the files have been replaced yet.
+    """
     from cryptography import x509
     from cryptography.exceptions import UnsupportedAlgorithm
     from cryptography.hazmat.primitives.serialization import load_pem_private_key
@@ -71,7 +74,7 @@ def check_pair(credentials: PeerCredentials) -> None:
 
 @dataclass(frozen=True, slots=True)
 class Hello:
-    """Which node of which cluster speaks, and to whom."""
+    """The greeting that opens a stream or call between nodes: the cluster, the sender and the intended receiver."""
 
     cluster_id: str
     source: NodeId
@@ -87,7 +90,7 @@ class Hello:
 
     @classmethod
     def from_metadata(cls, metadata: Iterable[tuple[str, Any]] | None) -> "Hello":
-        """Raises Refused if a part is missing or wrong, or the protocol is another one."""
+        """Parse a hello from gRPC metadata. Raises Refused if a field is missing or invalid, or the protocol version differs."""
         fields = {str(key): value for key, value in metadata or ()}
         try:
             version = int(fields["quorumlog-protocol"])
@@ -104,44 +107,45 @@ class Hello:
 
 
 def node_name(node_id: NodeId) -> str:
-    """The name of a node in its certificate."""
+    """Return the name that a node has in its certificate."""
     return f"node-{node_id}"
 
 
 def node_id_in(name: str) -> NodeId | None:
-    """The node that a DNS name identifies."""
+    """Return the node id in a DNS name of the form `node-<id>`, or None for any other name."""
     found = re.fullmatch(r"node-([1-9][0-9]{0,9})", name.lower())
     return int(found[1]) if found else None
 
 
 def host_name(number: int) -> str:
-    """The name of a host in its certificate."""
+    """Return the name that a host has in its certificate."""
     return f"host-{number}"
 
 
 def nodes_of_host(number: int) -> range:
+    """Return the node ids that belong to a host: 201 to 299 for host 2."""
     return range(number * IDS_PER_HOST + 1, (number + 1) * IDS_PER_HOST)
 
 
 def host_number_of(node_id: NodeId) -> int | None:
-    """None for an id that belongs to no host."""
+    """Return the number of the host to which a node id belongs (2 for node 201), or None if it belongs to no host."""
     number, position = divmod(node_id, IDS_PER_HOST)
     return number if number > 0 and position else None
 
 
 def possible_names(node_id: NodeId) -> list[str]:
-    """The names of the certificates that can identify a node, the preferred one first."""
+    """Return the common names that a node's certificate may have: its own first, then that of its host."""
     number = host_number_of(node_id)
     return [node_name(node_id), *([host_name(number)] if number else [])]
 
 
 def certificate_name(directory: str | Path, node_id: NodeId) -> str:
-    """The name of the files that a node uses: its own, unless only its host has a certificate."""
+    """Return the base name of a node's certificate and key files: its own name, unless only its host has a certificate."""
     return next((name for name in possible_names(node_id) if os.path.exists(Path(directory, f"{name}.pem"))), node_name(node_id))
 
 
 def check_hello(hello: Hello, *, cluster_id: str, node_id: NodeId, allows_own_id: bool = False) -> None:
-    """Raises Refused unless the hello is meant for this node of this cluster."""
+    """Check that a hello is addressed to this node of this cluster, and has a valid sender. Raises Refused otherwise."""
     if hello.cluster_id != cluster_id:
         raise Refused(f"the hello is for cluster {hello.cluster_id!r}, this is cluster {cluster_id!r}")
     if hello.destination != node_id:
@@ -151,7 +155,7 @@ def check_hello(hello: Hello, *, cluster_id: str, node_id: NodeId, allows_own_id
 
 
 def check_certificate(pem: bytes, *, cluster_id: str, node_id: NodeId) -> None:
-    """Raises Refused unless a certificate (whose signature is verified already) is that of this node of this cluster."""
+    """Check that a certificate names this node of this cluster. Raises Refused otherwise. The signature is not verified here."""
     common_name, organisation = _subject(pem)
     if common_name not in possible_names(node_id) or organisation != cluster_id:
         raise Refused(
@@ -169,10 +173,10 @@ def check_certificate(pem: bytes, *, cluster_id: str, node_id: NodeId) -> None:
 
 
 def check_caller(hello: Hello, *, certificates: Iterable[bytes] | None, host: str) -> None:
-    """Raises Refused unless the caller is whom its hello names.
+    """Check that the caller is the node that its hello names. Raises Refused otherwise.
 
-    `certificates` are those it proved to hold, None where the cluster has none: then only this machine is believed.
-    `host` is its IP address.
+    `certificates` are those that the caller presented in the TLS handshake. If the cluster uses none, the argument is None, and
+    only callers on loopback are accepted. `host` is the caller's IP address.
     """
     if certificates is None:
         if not is_loopback(host):
@@ -193,7 +197,7 @@ def is_loopback(host: str) -> bool:
 
 @functools.lru_cache(maxsize=64)  # a node gets requests from the same few peers again and again
 def _subject(pem: bytes) -> tuple[str, str]:
-    """The common name and the organisation."""
+    """Return the common name and the organisation of a certificate's subject."""
     from cryptography import x509
 
     try:
@@ -202,7 +206,7 @@ def _subject(pem: bytes) -> tuple[str, str]:
         raise Refused("the certificate cannot be read") from error
 
     def only(oid: x509.ObjectIdentifier) -> str:
-        """The one value of an attribute; empty if there is none, or more than one to choose from."""
+        """Return the value of an attribute of the subject; empty unless it has exactly one."""
         values = [str(attribute.value) for attribute in subject.get_attributes_for_oid(oid)]
         return values[0] if len(values) == 1 else ""
 
@@ -211,7 +215,7 @@ def _subject(pem: bytes) -> tuple[str, str]:
 
 @functools.lru_cache(maxsize=64)
 def _named_nodes(pem: bytes) -> tuple[frozenset[NodeId], frozenset[int]]:
-    """The nodes among the DNS names, and the numbers of their hosts."""
+    """Return the node ids among a certificate's DNS names, and the numbers of their hosts."""
     from cryptography import x509
 
     try:

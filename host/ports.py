@@ -1,7 +1,7 @@
-"""The machine as the rest of the house sees it: a clock, a disk, a key-value store, and the other nodes.
+"""The interfaces through which a node accesses its machine: a clock, a disk, a key-value store, and the other nodes.
 
-The production implementations stand beside this file; the simulator brings its own. Everything that can differ between two
-runs (time, disk content, message arrival) enters through one of these, so that a seed decides a whole cluster's history.
+The production implementations are in this package; the simulator has its own. Everything that can differ between two runs (time,
+disk content, message arrival) enters through one of these, so that a seed determines a whole cluster's history.
 """
 
 from collections.abc import Awaitable, Callable, Iterator, Sequence
@@ -13,9 +13,9 @@ from quorumlog.wire.ids import NodeId
 T = TypeVar("T")
 Buffer = bytes | bytearray | memoryview
 NEVER = float("inf")
-"""A time on the monotonic clock that does not come."""
+"""A deadline on the monotonic clock that is never reached."""
 MESSAGE_BYTES_MAX = 128 << 20
-"""Between nodes. A batch travels in one message, and may be as large as the request of a producer."""
+"""The largest message between nodes. A batch travels in one message, and may be as large as the request of a producer."""
 
 
 class StorageError(Exception):
@@ -31,33 +31,33 @@ class PeerGone(Exception):
 
 class Clock(Protocol):
     def now(self) -> float:
-        """Monotonic seconds since an arbitrary start. All timeouts and deadlines use this."""
+        """Return monotonic seconds since an arbitrary start. All timeouts and deadlines use this."""
         ...
 
     def wall_ms(self) -> int:
-        """Unix time in milliseconds. Only record timestamps and retention use this."""
+        """Return the Unix time in milliseconds. Only record timestamps and retention use this."""
         ...
 
 
 class Worker(Protocol):
-    """Does blocking work beside the event loop, one piece at a time. Its opener owns and closes it."""
+    """Runs blocking functions outside the event loop, one at a time. The code that creates it closes it."""
 
     async def run(self, work: Callable[[], T]) -> T:
-        """The result of `work`, or what it raised."""
+        """Run `work` outside the event loop, and return its result or raise its exception."""
         ...
 
     def close(self) -> None:
-        """Nothing may be under way any more."""
+        """Stop the worker. No work may still be in progress."""
         ...
 
 
 class DiskFile(Protocol):
-    """A file that grows at its end, can be read anywhere and cut. Its opener owns and closes it."""
+    """An append-only file that can be read at any position, and truncated. The code that opens it closes it."""
 
     path: str
 
     def size(self) -> int:
-        """Bytes appended so far, synced or not."""
+        """Return the size of the file, including bytes that are not synced yet."""
         ...
 
     def append(self, buffers: Sequence[Buffer]) -> None:
@@ -65,26 +65,26 @@ class DiskFile(Protocol):
         ...
 
     def read(self, offset: int, size: int) -> bytes:
-        """Up to `size` bytes from `offset`; fewer at the end of the file."""
+        """Return `size` bytes from `offset` on, or fewer at the end of the file."""
         ...
 
     def sync(self) -> None:
         """Make everything appended so far durable. Blocking; may be called from another thread, concurrently with append.
 
-        Once it has failed, it fails again. A sync of the reopened file cannot be believed: see `Disk.has_failed_sync`.
+        After one failure, every later sync fails. A sync of the reopened file cannot be trusted: see `Disk.has_failed_sync`.
         """
         ...
 
     def is_cached(self, offset: int, size: int) -> bool:
-        """Whether these bytes seem to be in memory, so that `read` would not wait for the medium. True if that is unknown."""
+        """Return whether this range seems to be in the page cache, so that `read` would not wait. True if that is unknown."""
         ...
 
     def forget_cached(self, size: int) -> None:
-        """Let later reads of the first `size` bytes come from the medium, if they are synced. It may do nothing."""
+        """Evict the first `size` bytes from the page cache, if they are synced. It is only a hint, and may do nothing."""
         ...
 
     def truncate(self, size: int) -> None:
-        """Cut the file to `size` bytes (durable after the next sync)."""
+        """Truncate the file to `size` bytes. This is durable after the next sync."""
         ...
 
     def close(self) -> None: ...
@@ -94,7 +94,7 @@ class InPlaceFile(DiskFile, Protocol):
     """A file that is written with `write_at` instead of `append`."""
 
     def write_at(self, position: int, data: Buffer) -> None:
-        """`position` is at most the size of the file. Durable after the next sync. Raises StorageError."""
+        """Write `data` at `position`, which is at most the file's size. Durable after the next sync. Raises StorageError."""
         ...
 
 
@@ -106,17 +106,17 @@ class Disk(Protocol):
         ...
 
     def open_in_place(self, path: str) -> InPlaceFile:
-        """Open a file that exists."""
+        """Open an existing file for reads and for writes at any position."""
         ...
 
     def exists(self, path: str) -> bool: ...
 
     def list(self, path: str) -> list[str]:
-        """Names in a directory, sorted; empty if there is no such directory."""
+        """Return the sorted names in a directory; empty if there is no such directory."""
         ...
 
     def make_directory(self, path: str, *, durable: bool = True) -> None:
-        """Create a directory and its parents; fine if it is there already. Where `durable` is False, only the parents are it."""
+        """Create a directory and its parents, unless they exist. If `durable` is False, only the parents are made durable."""
         ...
 
     def rename(self, old: str, new: str) -> None:
@@ -124,7 +124,7 @@ class Disk(Protocol):
         ...
 
     def delete(self, path: str) -> None:
-        """Remove a file, or a directory with all it holds; fine if it is missing. Its space may be free a little later."""
+        """Remove a file, or a directory with its content, if it exists. Its space may become free a little later."""
         ...
 
     def sync_directory(self, path: str) -> None:
@@ -132,11 +132,11 @@ class Disk(Protocol):
         ...
 
     def sync_all(self, files: Sequence[DiskFile], directories: Sequence[str]) -> None:
-        """What `DiskFile.sync` and `sync_directory` do, for many at once. Blocking; may be called from another thread."""
+        """Sync many files and directories together. Blocking; may be called from another thread."""
         ...
 
     def write_back(self, files: Sequence[DiskFile], spread_s: float) -> None:
-        """As `sync_all`, without delaying other syncs much: the writes are spread over up to so many seconds."""
+        """Sync the files as `sync_all` does, but spread the writes over up to `spread_s` seconds, to delay other syncs less."""
         ...
 
     def prefetch(self, path: str, offset: int, size: int) -> None:
@@ -144,28 +144,28 @@ class Disk(Protocol):
         ...
 
     def read_file(self, path: str) -> bytes:
-        """The whole file. Raises FileNotFoundError."""
+        """Return the whole content of a file. Raises FileNotFoundError."""
         ...
 
     def write_atomic(self, path: str, data: bytes) -> None:
-        """Replace a file so that a reader finds the old or the new content whole, whatever happens; durable on return."""
+        """Replace a file atomically and durably: even after a crash, a reader finds either the old or the new content."""
         ...
 
     def has_failed_sync(self) -> bool:
-        """Did a file's sync fail, in this process or one before, for as long as memory may hold what the medium does not?
+        """Return whether a sync has failed, in this process or an earlier one, so that cached data may be missing on the disk.
 
-        The kernel takes the pages of a failed sync for clean: the next sync succeeds and saves nothing. Only another file, with
-        the same content, is synced honestly.
+        The kernel marks the pages of a failed sync as clean: the next sync succeeds and saves nothing. The data becomes durable
+        only if it is copied to a new file, and synced there.
         """
         ...
 
     def forget_failed_sync(self) -> None:
-        """All that could have been lost is in new files, and synced there."""
+        """Clear the record of a failed sync. Call it when all data that could have been lost is synced in new files."""
         ...
 
 
 class Volume(NamedTuple):
-    """The file system of the data directory. -1 for both if they are not known."""
+    """The total and free bytes of the data directory's file system. Both are -1 if they are not known."""
 
     total_bytes: int = -1
     free_bytes: int = -1
@@ -200,31 +200,33 @@ class KVStore(Protocol):
     def get(self, key: bytes) -> bytes | None: ...
 
     def write(self, batch: WriteBatch) -> None:
-        """Apply the batch atomically. It survives the death of the process at once, a power cut only after `sync`."""
+        """Apply the batch atomically. It survives a crash of the process at once, and a power failure only after `sync`."""
         ...
 
     def sync(self) -> None:
-        """Make everything written so far durable. Blocking, without holding the interpreter's lock."""
+        """Make everything written so far durable. Blocks without holding the GIL."""
         ...
 
     def scan(self, start: bytes, end: bytes) -> Iterator[tuple[bytes, bytes]]:
-        """Pairs with start <= key < end, ascending."""
+        """Yield the keys and values with start <= key < end, in ascending order."""
         ...
 
     def floor(self, key: bytes, lowest: bytes) -> tuple[bytes, bytes] | None:
-        """The pair with the greatest key in lowest <= k <= key."""
+        """Return the key and value of the greatest key k with lowest <= k <= key, or None if there is none."""
         ...
 
     def prefetcher(self, lowest: bytes, highest: bytes) -> Callable[[], None] | None:
-        """None if a search among these keys seems not to wait for the medium. Otherwise blocking work, for any thread, that
-        brings them into memory. Only the event loop may call this."""
+        """Return a function that loads this range of keys into memory, or None if a search there seems to need no disk read.
+
+        The function blocks, and may run in any thread. `prefetcher` itself may be called only on the event loop.
+        """
         ...
 
     def close(self) -> None: ...
 
 
 class PeerStream(Protocol):
-    """An ordered, bidirectional stream of byte messages to one other node. Its end is seen as PeerGone by both sides."""
+    """An ordered, bidirectional stream of byte messages to one other node. When it ends, both sides get PeerGone."""
 
     node_id: NodeId
 
@@ -236,7 +238,7 @@ class PeerStream(Protocol):
         ...
 
     async def receive(self) -> bytes:
-        """The next message. Raises PeerGone at the end of the stream."""
+        """Wait for the next message, and return it. Raises PeerGone at the end of the stream."""
         ...
 
     async def receive_each(self, on_message: Callable[[bytes], None]) -> NoReturn:
@@ -263,17 +265,17 @@ class Peers(Protocol):
     def serve_call(self, method: str, handler: CallHandler) -> None: ...
 
     def set_address(self, node_id: NodeId, host: str, port: int) -> None:
-        """Where a node listens for peers. Later connections use it."""
+        """Set the address at which a node listens for peers. Later connections use it."""
         ...
 
     async def connect(self, node_id: NodeId, service: str, timeout_s: float) -> PeerStream:
-        """Open a stream. Raises PeerGone."""
+        """Open a stream to a service of another node. Raises PeerGone."""
         ...
 
     async def call(self, node_id: NodeId, method: str, request: bytes, timeout_s: float) -> bytes:
-        """One request, one answer. Raises PeerGone if there is none in time."""
+        """Send one request to another node, and return its response. Raises PeerGone if none arrives in time."""
         ...
 
     async def is_refused(self, node_id: NodeId) -> bool:
-        """True if the node's machine answers but nothing listens on the node's port: its process is gone."""
+        """Return whether the node's machine refuses connections to the node's port, which means that its process is gone."""
         ...

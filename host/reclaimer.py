@@ -16,7 +16,10 @@ HELD_MAX = 64  # descriptors; further files are freed at once
 
 
 class Reclaimer:
-    """Owned by a disk, which closes it. Safe from several threads."""
+    """Closes large deleted files in a background thread, because freeing their space is slow.
+
+    A disk owns and closes it. Safe to use from several threads.
+    """
 
     def __init__(self) -> None:
         self._thread = ThreadPoolExecutor(1, "reclaimer")  # starts with the first large file
@@ -24,7 +27,10 @@ class Reclaimer:
 
     @contextmanager
     def holding(self, path: str) -> Iterator[None]:
-        """For a block that deletes this file, or this directory of files."""
+        """Keep the large files at `path` open while the block deletes them, and then close them in the background.
+
+        `path` is a file, or a directory of files.
+        """
         with ExitStack() as held:
             with suppress(OSError):  # what cannot be opened is freed at once
                 for file in [os.path.join(path, name) for name in os.listdir(path)] if os.path.isdir(path) else [path]:
@@ -33,7 +39,7 @@ class Reclaimer:
             yield
 
     def close_file(self, fd: int) -> None:
-        """Close a descriptor, which may be the last one of a deleted file."""
+        """Close a descriptor: in the background if its file is large and deleted, otherwise at once."""
         with suppress(OSError):  # a file system that has failed
             status = os.fstat(fd)
             if status.st_nlink == 0 and _is_large(status) and self._room.acquire(blocking=False):
@@ -42,7 +48,7 @@ class Reclaimer:
         os.close(fd)
 
     def close(self) -> None:
-        """All space is free on return."""
+        """Stop the background thread, after it has freed the space of all deleted files."""
         self._thread.shutdown()
 
     def _open(self, path: str) -> int:

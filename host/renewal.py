@@ -1,4 +1,4 @@
-"""Values that are made of files which an operator replaces while the node runs: certificates."""
+"""Reloads values, such as certificates, from files that an operator replaces while the node runs."""
 
 import logging
 import os
@@ -11,26 +11,30 @@ logger = logging.getLogger(__name__)
 
 
 class Renewed(Generic[T]):
-    """`value` is made of the last valid files. The owner calls `refresh` now and then, and when an operator requests it."""
+    """A `value` that is built from files, and rebuilt when they change. Invalid files leave the last valid value in use.
+
+    The owner calls `refresh` periodically, and when an operator requests it.
+    """
 
     def __init__(
         self, name: str, files: Sequence[str], make: Callable[[], T], *, on_new: Callable[[T], None] = lambda _: None
     ) -> None:
-        """`name` is for the log. Raises what `make` raises; later that is logged, and the old value stays."""
+        """Build the first value with `make`, whose errors are raised here; `refresh` only logs them. `name` is for the log."""
         self.on_new = on_new
         self._name = name
         self._files = files
         self._make = make
-        self._read = self._state()
+        self._read = self._state()  # state of the files from which `value` was built
         self._failed: object = None  # state of the files that were not valid
         self.value = make()
 
     @property
     def has_refused_files(self) -> bool:
+        """Whether the last `refresh` found changed files that are not valid."""
         return self._failed is not None
 
     def refresh(self, check: Callable[[T], None] = lambda _: None) -> None:
-        """Read the files again if they are not those in use. `check` raises ValueError to refuse the new value."""
+        """Rebuild the value if its files have changed. `check` raises ValueError to refuse the new value."""
         state = self._state()
         if state == self._read:
             self._failed = None
@@ -52,6 +56,7 @@ class Renewed(Generic[T]):
 
 
 def _identity(file: str) -> object:
+    """Return a file's inode, modification time and size, which change when it is replaced; None if it cannot be accessed."""
     try:
         found = os.stat(file)
     except OSError:

@@ -1,4 +1,4 @@
-"""A text file that only grows, up to a size. Then it is renamed, and a new one begins.
+"""An append-only text file that is rotated: at its maximum size it is renamed, and a new one begins.
 
 audit.log  ->  audit.log.1  ->  audit.log.2  ->  ...  ->  deleted
 """
@@ -11,10 +11,13 @@ from quorumlog.host.files import replace_file
 
 
 class RotatedFile:
-    """Opened for each write, so that other programs may rename or delete it, too."""
+    """A log file that is rotated by size. It is opened for each write, so that other programs may rename or delete it, too."""
 
     def __init__(self, path: str, *, bytes_max: int, old_files: int, mode: int = 0o600) -> None:
-        """Files that exist get the mode, too. Raises OSError if the file cannot be written."""
+        """Create the file if it is missing, and apply `mode` to it and its rotated files.
+
+        Raises OSError if it is not writable.
+        """
         self._path = path
         self._bytes_max = bytes_max
         self._old_files = old_files
@@ -25,7 +28,7 @@ class RotatedFile:
                 os.chmod(held, mode)
 
     def append(self, lines: bytes) -> None:
-        """Blocking. Raises OSError."""
+        """Append the lines, after rotating the file if they would exceed its maximum size. Blocking. Raises OSError."""
         if os.path.exists(self._path) and os.path.getsize(self._path) + len(lines) > self._bytes_max:
             self._rotate()
         is_new = not (lines and os.path.exists(self._path))

@@ -11,7 +11,7 @@ Events = list[tuple[selectors.SelectorKey, int]]
 
 
 class GroupedSelector(selectors.SelectSelector):
-    """If there are too many sockets, it checks them in groups, and waits only briefly. It can return before its timeout."""
+    """A selector that polls its sockets in groups if there are too many for one `select`. It may return before its timeout."""
 
     def select(self, timeout: float | None = None) -> Events:
         if len(self.get_map()) <= SOCKETS_PER_CALL:

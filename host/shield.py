@@ -1,4 +1,4 @@
-"""Waits for work that continues if its caller gives up."""
+"""Waits for work that must continue if its caller is cancelled."""
 
 import asyncio
 from typing import TypeVar
@@ -7,7 +7,11 @@ T = TypeVar("T")
 
 
 async def shielded(work: asyncio.Future[T]) -> T:
-    """As `asyncio.shield`, which from Python 3.14 on logs an ordinary refusal as an unhandled error if the caller has gone."""
+    """Await `work` without cancelling it if the caller is cancelled.
+
+    This replaces `asyncio.shield`, which from Python 3.14 on logs an ordinary refusal as an unhandled error if the caller has
+    gone.
+    """
     try:
         if not work.done():
             await asyncio.wait({work})

@@ -17,11 +17,11 @@ _PAGE_BYTES = _MIB
 
 
 class RocksStore:
-    """Implements `KVStore`. Opened by the node at its start and closed by it at its end.
+    """Implements `KVStore` with RocksDB. The node opens it at its start, and closes it when it stops.
 
-    A write goes to the write-ahead log without a sync: it survives the process, not the power. `sync` makes all writes so
-    far durable with `flush_wal`, which lets other threads run; a write with `sync=True` would hold the interpreter's lock
-    for the time of the fsync. After the first failure every write and sync fails, since nobody knows any more what is durable.
+    A write goes to the write-ahead log without a sync: it survives a crash of the process, but not a power failure. `sync` makes
+    all earlier writes durable with `flush_wal`, which lets other threads run; a write with `sync=True` would hold the GIL during
+    the fsync. After the first failure every write and sync fails, because it is no longer known what is durable.
     """
 
     def __init__(self, path: str) -> None:
@@ -37,8 +37,8 @@ class RocksStore:
         self._tables = Tables(path, self._db.live_files)
         self._write_lock = threading.Lock()
         self._sync_lock = threading.Lock()
-        self._written_count = 0
-        self._synced_count = 0
+        self._written_count = 0  # batches written since the store was opened
+        self._synced_count = 0  # those of them that are known to be durable; never more than `_written_count`
         self._failure: StorageError | None = None
         self._closed = False
 
@@ -61,7 +61,7 @@ class RocksStore:
 
     def sync(self) -> None:
         target = self._written_count
-        # Callers queue up here; the first in line syncs for all that wrote before, and they find their work done.
+        # Callers queue up here. The first one syncs all earlier writes, so the others often need no sync of their own.
         with self._sync_lock:
             self._check_sound()
             if self._synced_count >= target:
@@ -76,14 +76,16 @@ class RocksStore:
             self._synced_count = covered
 
     def scan(self, start: bytes, end: bytes) -> Iterator[tuple[bytes, bytes]]:
-        """Pairs with start <= key < end, ascending. Read in pages: a write made meanwhile is seen if it lies behind the page.
+        """Yield the keys and values with start <= key < end, in ascending order.
+
+        They are read in pages, so a concurrent write is seen if its key comes after the current page.
 
         No RocksDB iterator outlives a page: it would keep the store open after `close`, and old versions on the disk.
         """
         page_count = _FIRST_PAGE_COUNT
         while page := self._page(start, end, page_count):
             yield from page
-            start = page[-1][0] + b"\0"  # the smallest key behind the last one
+            start = page[-1][0] + b"\0"  # the smallest key after the last one
             page_count = min(page_count * 4, _PAGE_COUNT_MAX)
 
     def floor(self, key: bytes, lowest: bytes) -> tuple[bytes, bytes] | None:
@@ -104,7 +106,7 @@ class RocksStore:
             raise self._unread(error) from error
 
     def close(self) -> None:
-        """Write the tables out and release the store; fine to call twice. Raises StorageError, but releases it even then."""
+        """Flush the tables and close the store; may be called twice. Raises StorageError, but releases the store even then."""
         with self._sync_lock, self._write_lock:
             if self._closed:
                 return
@@ -138,7 +140,7 @@ class RocksStore:
             raise StorageError(str(error)) from error
 
     def _page(self, start: bytes, end: bytes, count_max: int) -> list[tuple[bytes, bytes]]:
-        """The first pairs of a range, as many as the page may hold; at least one if there is any."""
+        """Return the first pairs of a range, up to `count_max` and about _PAGE_BYTES; at least one unless the range is empty."""
         if start >= end:
             return []
         options = rocksdict.ReadOptions()
@@ -156,6 +158,7 @@ class RocksStore:
             raise StorageError(f"the store {self.path} failed before: {self._failure}")
 
     def _failed(self, action: str, error: Exception) -> StorageError:
+        """Record a failure, so that all later writes and syncs fail, and return its StorageError."""
         self._failure = StorageError(f"cannot {action} the store {self.path}: {error}")
         return self._failure
 
@@ -188,7 +191,7 @@ def _to_rocks(batch: WriteBatch) -> rocksdict.WriteBatch:
 
 
 def _options() -> rocksdict.Options:
-    """A small store beside a large page cache: about 30 MiB of memory, two background threads, and logs that stay short."""
+    """Return RocksDB's options for a small store: about 30 MiB of memory, two background threads, and short logs."""
     options = rocksdict.Options(raw_mode=True)
     options.create_if_missing(True)
     # A power cut may tear any unsynced page of the write-ahead log. Recovery stops at the first damaged record, and the witness

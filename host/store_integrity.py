@@ -1,13 +1,13 @@
-"""What the store held at its last sync, written beside it: it distinguishes a truncated log from a torn one.
+"""Detects that RocksDB has lost synced writes, by a witness file that describes the store at its last sync.
 
-RocksDB takes a write-ahead log or a manifest that ends early for one whose end was never synced, and opens without what is
-missing. For a voter that would mean to forget votes and entries that it has acknowledged. So after a sync a witness is written of
-what is durable by then, and a store that holds less is refused.
+If a write-ahead log or a manifest ends early, RocksDB assumes that its end was never synced, and opens without it. A voter would
+then forget votes and entries that it has acknowledged. So each sync is followed by a write of the witness, and a store that
+contains less than its witness describes is refused.
 
     SYNCED   magic "QLW1" | number of the manifest u64 | its bytes u64 | sequence number u64 | crc u32 of all before it
 
-The witness itself is not synced: a power cut may bring back an older one, which requires less. One that cannot be read requires
-nothing: it is there to find damage, and must not be damage.
+The witness itself is not synced: a power failure may bring back an older one, which only makes the check weaker. An invalid
+witness is ignored, so that damage to this file alone does not stop the node.
 """
 
 import os
@@ -32,7 +32,7 @@ _INVALID_HEAD = _RECORD_HEAD.pack(0, 0, 1)  # a whole record with a wrong checks
 
 @dataclass(frozen=True, slots=True)
 class Witnessed:
-    """Durable at some time: so many bytes of that manifest, and every write up to the sequence number."""
+    """The durable state of the store at a sync: the number and size of its manifest, and the last write's sequence number."""
 
     manifest_number: int
     manifest_bytes: int
@@ -40,7 +40,10 @@ class Witnessed:
 
 
 class Witness:
-    """Owned by its store, which is open from `open_file` to `close`; one thread at a time."""
+    """The file `SYNCED`, which records the store's state at its last sync, and detects the loss of synced data.
+
+    The store owns it, and keeps it open from `open_file` to `close`. Only one thread at a time may use it.
+    """
 
     def __init__(self, store_path: str) -> None:
         self._store_path = store_path
@@ -50,7 +53,10 @@ class Witness:
         self._manifest_bytes = -1
 
     def check_manifest(self) -> None:
-        """Before RocksDB opens the store, and makes a new manifest of what it finds. Raises StorageError."""
+        """Raise StorageError if RocksDB's manifest is older or shorter than at the last sync.
+
+        Call it before RocksDB opens the store, because RocksDB then writes a new manifest from what it finds.
+        """
         last = self._read()
         if last is None:
             return
@@ -63,10 +69,10 @@ class Witness:
             )
 
     def truncate_torn_manifest(self) -> bool:
-        """Remove the zeros that a power cut has left behind the manifest's synced bytes. Returns whether there were any.
+        """Remove the zeros that a power failure has left after the manifest's synced bytes. Return whether there were any.
 
         RocksDB accepts a last record that ends early, but not one whose last page was never written. Call this only if RocksDB
-        has refused the store: a sound record may end with a zero, too.
+        has refused the store: a valid record may end with a zero, too.
         """
         last, name = self._read(), self._current_manifest()
         synced = last.manifest_bytes if last is not None and last.manifest_number == _number_of(name) else 0
@@ -79,7 +85,7 @@ class Witness:
         return True
 
     def check_sequence(self, sequence: int) -> None:
-        """When RocksDB has opened the store and says what its last write was. Raises StorageError."""
+        """Raise StorageError if `sequence`, the last write that RocksDB has recovered, is older than the last synced write."""
         last = self._read()
         if last is not None and sequence < last.sequence:
             raise StorageError(
@@ -87,18 +93,18 @@ class Witness:
             )
 
     def open_file(self) -> None:
-        """From now on `record` may be called."""
+        """Open or create the witness file, so that `record` can be called."""
         self._file = os.open(self._path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o644)
         self._manifest = self._current_manifest()
 
     def record(self, sequence: int) -> None:
-        """Everything up to the sequence number is durable. Raises OSError."""
+        """Write to the witness file that all writes up to the sequence number are durable. Raises OSError."""
         size = self._size_of(self._manifest)
-        if size < self._manifest_bytes:  # RocksDB has begun another one, since this one had grown too large
+        if size < self._manifest_bytes:  # RocksDB has begun a new manifest, because the old one had grown too large
             self._manifest = self._current_manifest()
             size = self._size_of(self._manifest)
         if size != self._manifest_bytes:
-            # RocksDB may be about to sync it: what is witnessed must be durable before.
+            # RocksDB may not have synced the manifest yet, and the witness must describe only durable bytes.
             sync_path(os.path.join(self._store_path, self._manifest))
             self._manifest_bytes = size
         fields = _FIELDS.pack(_MAGIC, _number_of(self._manifest), size, sequence)
@@ -122,7 +128,7 @@ class Witness:
         return Witnessed(number, size, sequence) if is_sound else None
 
     def _current_manifest(self) -> str:
-        """The name of the manifest in use; empty if nothing says so."""
+        """Return the name of the manifest that the file `CURRENT` refers to; empty if that file is missing or invalid."""
         try:
             with open(os.path.join(self._store_path, "CURRENT"), "rb") as file:
                 name = file.read(100).decode(errors="replace").strip()
@@ -138,7 +144,7 @@ class Witness:
 
 
 def mark_holes(store_path: str) -> None:
-    """Put an invalid record wherever RocksDB's recovery could pass over missing writes without an error. Raises OSError.
+    """Write an invalid record wherever RocksDB's recovery could skip lost writes without an error. Raises OSError.
 
     RocksDB skips zeros in place of a record up to the end of their block, and it does not notice that a log has lost its end if
     another log follows. The store would have later writes without earlier ones, and the witness checks only the last write.
@@ -157,6 +163,7 @@ def mark_holes(store_path: str) -> None:
 
 
 def _first_hole(log: bytes) -> int | None:
+    """Return the position of the first record head that is all zeros in a write-ahead log, or None."""
     for block in range(0, len(log), _BLOCK_BYTES):
         position, end = block, min(block + _BLOCK_BYTES, len(log))
         while position + _RECORD_HEAD.size <= end:

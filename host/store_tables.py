@@ -1,7 +1,7 @@
 """The table files of RocksDB that a search for keys reads, and whether they are in the page cache.
 
-rocksdict keeps the interpreter's lock while an iterator waits for the disk, so a search in another thread would still stop the
-event loop. That thread reads the files instead, and the search finds them in memory.
+rocksdict holds the GIL while an iterator waits for the disk, so a search in another thread would still stop the event loop.
+That thread reads the files instead, and the search then finds them in memory.
 """
 
 import time
@@ -10,13 +10,16 @@ from typing import Any
 
 from quorumlog.host import page_cache
 
-KNOWN_FOR_S = 1.0  # the list of tables, and that a table is cached
+KNOWN_FOR_S = 1.0  # how long the list of tables, and the fact that a table is cached, are reused
 
 Table = dict[str, Any]  # as `Rdict.live_files` describes it
 
 
 class Tables:
-    """Owned by the store. Not for several threads, but the work that `prefetcher` returns may run in any."""
+    """Finds the table files of RocksDB that a search would have to read from the disk, and prefetches them.
+
+    The store owns it. It is not thread-safe, but the function that `prefetcher` returns may run in any thread.
+    """
 
     def __init__(self, directory: str, live_files: Callable[[], list[Table]]) -> None:
         self._directory = directory
@@ -27,6 +30,7 @@ class Tables:
         self._known_until = float("-inf")
 
     def prefetcher(self, lowest: bytes, highest: bytes) -> Callable[[], None] | None:
+        """Return a function that reads the uncached tables of this key range into the page cache, or None if none is known."""
         if not self._can_tell:
             return None
         if (now := time.monotonic()) >= self._known_until:
@@ -50,7 +54,7 @@ class Tables:
 
 
 def searched(tables: Sequence[Table], lowest: bytes, highest: bytes) -> list[Table]:
-    """The tables that an iterator reads for this range: those that overlap it, and in each level their two neighbours."""
+    """Return the tables that an iterator reads for a key range: those that overlap it, and their two neighbours in each level."""
     found: list[Table] = []
     before: dict[int, Table] = {}
     behind: dict[int, Table] = {}

@@ -1,4 +1,4 @@
-"""What this system and this installation offer. docs/install.md lists what works where."""
+"""Checks which features this system and installation support. docs/install.md lists what works where."""
 
 import os
 import sys
@@ -8,7 +8,7 @@ from typing import Any
 
 
 def optional_module(name: str) -> Any:
-    """The module, or None if this system lacks it."""
+    """Import and return a module, or return None if this system lacks it."""
     try:
         return import_module(name)
     except ImportError:
@@ -16,7 +16,7 @@ def optional_module(name: str) -> Any:
 
 
 def why_no_node() -> str:
-    """Why no node process can run here, as one sentence; empty if one can. Nodes in memory run everywhere."""
+    """Return a sentence on why no node process can run on this system; empty if one can. Nodes in memory run everywhere."""
     if not hasattr(os, "pread"):
         return "a node process needs Linux or macOS, and this system can run nodes only in memory"
     if find_spec("rocksdict") is None:

@@ -1,4 +1,4 @@
-"""The standard streams and the timer of a command, with what each system offers."""
+"""Portable handling of a command's standard streams and timer."""
 
 import ctypes
 import errno
@@ -19,7 +19,10 @@ _msvcrt = optional_module("msvcrt")
 
 
 def prepare_output() -> None:
-    """Windows writes to pipes and files in a national code page and with CRLF. Other programs expect UTF-8 and LF from us."""
+    """On Windows, switch stdout and stderr to UTF-8 and LF, which other programs expect.
+
+    By default, Windows writes to pipes and files in a national code page and with CRLF.
+    """
     if _msvcrt:
         for stream in (sys.stdout, sys.stderr):
             if isinstance(stream, io.TextIOWrapper) and not (stream.isatty() and stream.encoding == "utf-8"):  # NUL is a tty
@@ -27,12 +30,15 @@ def prepare_output() -> None:
 
 
 def is_closed_pipe(error: OSError) -> bool:
-    """Whether a write has failed because the reader has gone. Windows reports that as an invalid argument."""
+    """Return whether a write failed because the reader closed the pipe. Windows reports that as an invalid argument."""
     return error.filename is None and error.errno == (errno.EINVAL if _msvcrt else errno.EPIPE)
 
 
 def wait_readable(file: IO[Any], timeout_s: float) -> bool:
-    """False if a pipe or terminal stays silent for this time. Raises OSError or ValueError for a file in memory."""
+    """Wait until a pipe or terminal is readable; return False after the timeout.
+
+    Raises OSError or ValueError for a file in memory.
+    """
     if not _msvcrt:
         return bool(select.select([file], [], [], timeout_s)[0])
     deadline = time.monotonic() + timeout_s  # the select of Windows accepts only sockets
@@ -52,7 +58,10 @@ def _has_input_on_windows(fd: int) -> bool:
 
 
 def call_later(seconds: float, function: Callable[[], None]) -> Callable[[], None]:
-    """Interrupt this thread, which must be the main one, with a call of the function. Returns what cancels the call."""
+    """Call `function` after `seconds` by a signal that interrupts this thread, which must be the main one.
+
+    Returns a function that cancels the call.
+    """
     if hasattr(signal, "setitimer"):
         before = signal.signal(signal.SIGALRM, lambda _number, _frame: function())
         signal.setitimer(signal.ITIMER_REAL, seconds)
@@ -66,7 +75,7 @@ def call_later(seconds: float, function: Callable[[], None]) -> Callable[[], Non
 
 
 def _call_later_by_thread(seconds: float, function: Callable[[], None]) -> Callable[[], None]:
-    """Without a timer's signal, a thread raises one that commands do not handle themselves."""
+    """Implement `call_later` without `setitimer`: a timer thread raises SIGABRT, which commands do not handle themselves."""
     number = signal.SIGABRT
     before = signal.signal(number, lambda _number, _frame: function())
     timer = threading.Timer(seconds, signal.raise_signal, (number,))

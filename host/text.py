@@ -29,7 +29,7 @@ class TextError(ValueError):
 
 
 def read_text(path: str | PathLike[str], *, bytes_max: int = FILE_BYTES_MAX, fallback: str | None = None) -> str:
-    """A small file, as `decode` returns it. Raises TextError."""
+    """Read a small text file, and decode it with `decode`. Raises TextError."""
     try:
         with open(path, "rb") as file:
             data = file.read(bytes_max + 1)
@@ -41,7 +41,10 @@ def read_text(path: str | PathLike[str], *, bytes_max: int = FILE_BYTES_MAX, fal
 
 
 def decode(data: bytes, name: str, *, fallback: str | None = None) -> str:
-    """The text, with LF for each line end. `fallback` is the encoding of bytes that are not UTF-8. Raises TextError."""
+    """Decode a text file's bytes in the detected encoding, and turn all line ends into LF. Raises TextError.
+
+    `fallback` is the encoding for content that is not valid UTF-8. `name` is the file's name for error messages.
+    """
     data = b"".join(_chunks(io.BytesIO(data), name, None))
     data = re.sub(rb"\r{0,2}\n|\r", b"\n", data).replace(b"\n" + MARKS[UTF_8], b"\n")
     if (at := data.find(0)) >= 0:
@@ -56,7 +59,7 @@ def decode(data: bytes, name: str, *, fallback: str | None = None) -> str:
 
 
 def parse_toml(text: str, name: str) -> dict[str, Any]:
-    """Raises TextError."""
+    """Parse TOML. Raises TextError with the file's `name`, the line, and a hint for common mistakes."""
     import tomllib
 
     try:
@@ -70,9 +73,9 @@ def parse_toml(text: str, name: str) -> dict[str, Any]:
 
 
 def located(message: str, text: str, name: str) -> str:
-    """A message about a key of TOML or of properties, behind the file and, if only one line sets such a key, that line.
+    """Prefix a message about a key of a TOML or properties file with the file's name, and the line if only one sets the key.
 
-    The key is the first word of the message, the first behind a colon, or the first in quotation marks.
+    The key is the first word of the message, the first after a colon, or the first in quotation marks.
     """
     for key in (*re.findall(r"(?:^|: )([\w.]+)", message)[:2], *re.findall(r"'([^']+)'", message)[:1]):
         setting = re.compile(rf"""\s*\[*["']?{re.escape(key)}["']?\s*[=:\]]""")
@@ -83,12 +86,12 @@ def located(message: str, text: str, name: str) -> str:
 
 
 def meant_path(text: str) -> str:
-    """A path from a file or a variable, without blanks around it, and with ~ expanded. One that exists as written stays."""
+    """Return a configured path without surrounding blanks, and with ~ expanded. A path that exists as written is unchanged."""
     return text if os.path.lexists(text) else os.path.expanduser(text.strip())
 
 
 def lines(file: BinaryIO, name: str, *, bytes_max: int = LINE_BYTES_MAX, encoding: str | None = None) -> Iterator[str]:
-    """As `byte_lines`, but as text. Raises TextError for a line that is not UTF-8."""
+    """Yield the lines of a file or pipe as text, as `byte_lines` splits them. Raises TextError for a line that is not UTF-8."""
     for number, line in enumerate(byte_lines(file, name, bytes_max=bytes_max, encoding=encoding), start=1):
         try:
             yield line.decode().removeprefix("\ufeff")  # files that were joined have several marks
@@ -97,9 +100,10 @@ def lines(file: BinaryIO, name: str, *, bytes_max: int = LINE_BYTES_MAX, encodin
 
 
 def byte_lines(file: BinaryIO, name: str, *, bytes_max: int = LINE_BYTES_MAX, encoding: str | None = None) -> Iterator[bytes]:
-    """Each line of a file or a pipe as soon as it is complete, also blank ones, without its end. Raises TextError.
+    """Yield each line of a file or pipe as soon as it is complete, without its line end. Blank lines are included.
 
-    UTF-16, UTF-32 and a given `encoding` become UTF-8. Other bytes stay as they are. At most `bytes_max` of a line are read.
+    UTF-16, UTF-32 and a given `encoding` are converted to UTF-8. Other bytes stay as they are. Raises TextError, also as soon as
+    a line exceeds `bytes_max`.
     """
     count, held = 0, bytearray()
     for chunk in _with_line_feeds(_chunks(file, name, encoding), min(bytes_max, CHUNK_BYTES)):
@@ -121,7 +125,7 @@ def byte_lines(file: BinaryIO, name: str, *, bytes_max: int = LINE_BYTES_MAX, en
 
 
 def _with_line_feeds(chunks: Iterator[bytes], sample_bytes: int) -> Iterator[bytes]:
-    """If the beginning has CR and no LF, each CR becomes LF. Otherwise a CR within a line is data."""
+    """Yield the chunks, with each CR turned into LF if the beginning has CR and no LF. Otherwise a CR within a line is data."""
     head = b""
     for chunk in chunks:
         head += chunk
@@ -139,7 +143,7 @@ def _with_line_feeds(chunks: Iterator[bytes], sample_bytes: int) -> Iterator[byt
 
 
 def _chunks(file: BinaryIO, name: str, encoding: str | None) -> Iterator[bytes]:
-    """The content in UTF-8 without a byte order mark, as it arrives. No chunk is empty."""
+    """Yield a file's content as it arrives, in non-empty chunks of UTF-8 without a byte order mark."""
     data = _read(file, name)
     while 0 < len(data) < 4 and (b"\n" not in data or 0 in data) and (more := _read(file, name)):
         data += more
@@ -169,7 +173,7 @@ def _chunks(file: BinaryIO, name: str, encoding: str | None) -> Iterator[bytes]:
 
 
 def _read(file: BinaryIO, name: str) -> bytes:
-    """What is there: a pipe is not waited for until a chunk is full."""
+    """Read the bytes that are available, up to CHUNK_BYTES, without waiting for a pipe to fill the chunk."""
     try:
         data: bytes = getattr(file, "read1", file.read)(CHUNK_BYTES)
     except OSError as error:
@@ -178,7 +182,10 @@ def _read(file: BinaryIO, name: str) -> bytes:
 
 
 def _unmarked(sample: bytes) -> str:
-    """Text in UTF-8 has no zero bytes. In the other encodings each ASCII character has some, at places that tell them apart."""
+    """Guess the encoding of a text without a byte order mark.
+
+    UTF-8 text has no zero bytes. In UTF-16 and UTF-32 each ASCII character has some, at positions that identify the encoding.
+    """
     if len(sample) < 4 or 0 not in sample or (len(sample) % 2 and sample.endswith(b"\n")):
         return UTF_8
     for encoding in MARKS:
@@ -193,6 +200,7 @@ def _unmarked(sample: bytes) -> str:
 
 
 def _hint(line: str) -> str:
+    """Return advice to append to a TOML error if the line has a common mistake; otherwise an empty string."""
     if line.startswith("```"):
         return "; remove the fence of Markdown"
     if re.search(r'"[A-Za-z]:\\', line):

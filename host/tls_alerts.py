@@ -13,7 +13,10 @@ from typing import Any, cast
 NOT_TLS = ("WRONG_VERSION_NUMBER", "HTTP_REQUEST")  # such a client would take an alert for the beginning of a response
 
 on_alert: ContextVar[Callable[[ssl.SSLError], None]] = ContextVar("on_alert")
-"""Set by the task that accepts a connection. It receives the cause, while the event loop may report only a closed connection."""
+"""A callback for the cause of a failed handshake, set by the task that accepts a connection.
+
+The event loop itself may report only a closed connection.
+"""
 
 
 class _Session(ssl.SSLObject):
@@ -38,7 +41,7 @@ class _Session(ssl.SSLObject):
 
 
 class AlertingContext(ssl.SSLContext):
-    """For servers on an event loop."""
+    """A server's TLS context that lets the event loop send the TLS alert of a failed handshake to the client."""
 
     sslobject_class = _Session
 

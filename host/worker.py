@@ -11,10 +11,10 @@ T = TypeVar("T")
 
 
 class ThreadWorker:
-    """Implements `Worker` by one thread, which starts with the first work.
+    """Implements `Worker` with one thread, which starts with the first call of `run`.
 
-    Each flush round comes this way, hundreds a second: `run_in_executor` makes two futures, a lock and a chain between them for
-    each piece of work, which was a tenth of what a small batch cost.
+    Each flush round uses it, hundreds of times a second. `run_in_executor` creates two futures, a lock and a chain between them
+    for each call, which was a tenth of the cost of a small batch.
     """
 
     def __init__(self, name: str) -> None:

@@ -34,7 +34,7 @@ Channel: TypeAlias = Any  # a grpc.aio.Channel: the stubs demand arguments that 
 
 
 class Calls:
-    """Owned by the node's peers."""
+    """Makes unary gRPC calls to other nodes, over one channel for each node. `GrpcPeers` owns it."""
 
     def __init__(self) -> None:
         self._channels: dict[NodeId, Channel] = {}
@@ -42,7 +42,7 @@ class Calls:
     async def call(
         self, hello: Hello, path: str, request: bytes, *, address: str, credentials: PeerCredentials | None, timeout_s: float
     ) -> bytes:
-        """The response of the node to which the hello is addressed. Raises PeerGone with gRPC's status."""
+        """Send a request to the hello's destination node, and return its response. Raises PeerGone with gRPC's status."""
         node_id = hello.destination
         if node_id not in self._channels:
             self._channels[node_id] = open_channel(node_id, address, credentials)
@@ -51,7 +51,7 @@ class Calls:
             response: bytes = await channel.unary_unary(path)(request, timeout=timeout_s, metadata=hello.to_metadata())
         except grpc.aio.AioRpcError as error:
             if error.code() in MAY_HAVE_MOVED and self._channels.get(node_id) is channel:
-                await self._channels.pop(node_id).close()  # the next call connects at once, to where the node is then
+                await self._channels.pop(node_id).close()  # the next call connects at once, to the node's current address
             raise PeerGone(f"{error.code().name}: {error.details()}") from error
         except asyncio.CancelledError as error:
             if (task := asyncio.current_task()) is not None and task.cancelling():

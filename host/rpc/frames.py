@@ -15,7 +15,7 @@ END_STREAM, ACK, END_HEADERS, PADDED, HAS_PRIORITY = 0x1, 0x1, 0x4, 0x8, 0x20
 
 HEAD = struct.Struct(">IBI")  # length and type share the first number
 UINT31_MAX = 0x7FFF_FFFF
-FRAME_BYTES_OWN = 4 << 20  # the largest frame that this side announces and takes
+FRAME_BYTES_OWN = 4 << 20  # the largest frame that this side announces and accepts
 PRIORITY_BYTES = 5
 NO_ERROR, PROTOCOL_ERROR, FLOW_CONTROL_ERROR, FRAME_SIZE_ERROR, REFUSED_STREAM, COMPRESSION_ERROR = 0, 1, 3, 6, 7, 9
 ENHANCE_YOUR_CALM = 11
@@ -37,7 +37,7 @@ class Frame:
     payload: memoryview
 
     def content(self) -> memoryview:
-        """The payload of DATA or HEADERS without padding and priority. Raises ProtocolError."""
+        """Return the payload of a DATA or HEADERS frame without padding and priority. Raises ProtocolError."""
         start, end = 0, len(self.payload)
         if self.flags & PADDED:
             start, end = 1, end - int.from_bytes(self.payload[:1])
@@ -56,16 +56,23 @@ class FrameReader:
     """Divides the bytes of one connection into frames.
 
     A DATA frame that spans several reads is returned as several frames, so that records are not copied here.
+
+    For example, if a DATA frame of 10 bytes with END_STREAM arrives in two reads:
+
+        head + 4 bytes  ->  Frame(DATA, no flags, 4 bytes); 6 bytes are missing
+        6 bytes         ->  Frame(DATA, END_STREAM, 6 bytes)
+
+    Frames of other types, and padded DATA frames, are buffered until they are complete.
     """
 
     def __init__(self, preface: bytes = b"") -> None:
-        """`preface` must arrive before the first frame."""
+        """Create a reader that expects the bytes of `preface` before the first frame."""
         self._preface = preface
         self._kept: bytearray | None = None  # the beginning of a frame
         self._rest: tuple[int, int, int] | None = None  # flags, stream id and missing bytes of a DATA frame
 
     def receive(self, data: memoryview) -> list[Frame]:
-        """The payloads are views of `data`. Raises ProtocolError."""
+        """Parse received bytes, and return the frames in them. The payloads may be views of `data`. Raises ProtocolError."""
         if self._preface:
             data = self._after_preface(data)
         if self._kept is not None:
@@ -93,7 +100,7 @@ class FrameReader:
         return frames
 
     def _take_data(self, frames: list[Frame], data: memoryview, flags: int, stream_id: int, size: int) -> memoryview:
-        """Add as much of a DATA frame as has arrived. Returns the bytes after it."""
+        """Append to `frames` as much of a DATA frame as has arrived, and return the bytes after it."""
         missing = size - data.nbytes
         self._rest = (flags, stream_id, missing) if missing > 0 else None
         frames.append(Frame(DATA, 0 if missing > 0 else flags, stream_id, data[:size]))

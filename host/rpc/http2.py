@@ -31,7 +31,7 @@ from .frames import (
 )
 
 PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
-WINDOW_BYTES = 4 << 20  # that the other side may send on a stream before this side has used them
+WINDOW_BYTES = 4 << 20  # the bytes that the other side may send on a stream before this side has consumed them
 STREAMS_MAX = 1024
 HEADERS_BYTES_MAX = 16 << 10
 
@@ -46,7 +46,7 @@ Fields = Mapping[str, str]
 
 
 class Headers(NamedTuple):
-    """On a server they begin a stream. A client receives them before the data, and after it."""
+    """The event that headers have arrived. On a server they begin a stream. A client receives them before and after the data."""
 
     stream_id: int
     fields: Fields
@@ -54,24 +54,26 @@ class Headers(NamedTuple):
 
 @dataclass(slots=True)
 class Data:
+    """The event that a piece of a stream's data has arrived."""
+
     stream_id: int
     piece: memoryview
 
 
 class Finished(NamedTuple):
-    """The other side sends nothing more on the stream."""
+    """The event that the other side has finished sending on a stream."""
 
     stream_id: int
 
 
 class Reset(NamedTuple):
-    """The other side has cancelled the stream."""
+    """The event that the other side has cancelled a stream."""
 
     stream_id: int
 
 
 class Sent(NamedTuple):
-    """All data that waited for a window is in the output now."""
+    """The event that all data of a stream that waited for a flow-control window is now in the output."""
 
     stream_id: int
 
@@ -81,39 +83,45 @@ Event = Headers | Data | Finished | Reset | Sent
 
 @dataclass(slots=True)
 class _Stream:
-    send_window: int
-    ungranted: int = 0  # bytes that were received, and not added to the window of the other side again
-    unsent: deque[Buffer] = field(default_factory=deque)
-    trailers: Fields | None = None  # follow the unsent data, and finish this side
-    is_receiving: bool = True
+    """The flow-control state of one HTTP/2 stream (RFC 9113, section 5.2)."""
+
+    send_window: int  # bytes that this side may still send; negative if the other side has reduced its initial window
+    ungranted: int = 0  # bytes that were received, and not yet returned to the other side's window; at most WINDOW_BYTES
+    unsent: deque[Buffer] = field(default_factory=deque)  # data that waits for a window, in order
+    trailers: Fields | None = None  # set by `finish`; the end of the stream is sent after the unsent data
+    is_receiving: bool = True  # False after the other side's END_STREAM
 
 
 class Http2:
-    """Owned by a link, which calls `take_output` after each other call. Calls for a stream that has ended do nothing."""
+    """The state machine of one HTTP/2 connection, without I/O.
+
+    A `Link` owns it, and calls `take_output` after each other call. Calls for a stream that has ended do nothing.
+    """
 
     def __init__(self, *, is_client: bool) -> None:
         self._is_client = is_client
         self._reader = FrameReader(b"" if is_client else PREFACE)
         self._encoder, self._decoder = hpack.Encoder(), hpack.Decoder(HEADERS_BYTES_MAX)
         self._streams: dict[int, _Stream] = {}
-        self._last_stream_id = -1
-        self._headers: Frame | None = None  # which CONTINUATION frames must complete
-        self._send_window = self._initial_send_window = DEFAULT_WINDOW_BYTES
-        self._frame_bytes = DEFAULT_FRAME_BYTES
-        self._ungranted = 0
+        self._last_stream_id = -1  # the highest id of a stream that has begun; ids are odd, and only rise
+        self._headers: Frame | None = None  # incomplete headers, which CONTINUATION frames must complete
+        self._send_window = self._initial_send_window = DEFAULT_WINDOW_BYTES  # of the connection, and of each new stream
+        self._frame_bytes = DEFAULT_FRAME_BYTES  # the largest frame that the other side accepts
+        self._ungranted = 0  # bytes that were received, and not yet returned to the connection's window
         self._events: list[Event] = []
         self._output: list[Buffer] = [PREFACE] if is_client else []
         self._write(frames.SETTINGS, 0, 0, b"".join(SETTING.pack(*setting) for setting in OWN_SETTINGS.items()))
         self._write(frames.WINDOW_UPDATE, 0, 0, NUMBER.pack(UINT31_MAX - DEFAULT_WINDOW_BYTES))
 
     def take_output(self) -> list[Buffer]:
+        """Return and clear the buffers that must be written to the socket."""
         output, self._output = self._output, []
         return output
 
     # --- sending
 
     def open(self, fields: Fields) -> int:
-        """Begin a stream of a client. Returns its id."""
+        """Begin a client's stream with these request headers, and return its id."""
         self._last_stream_id += 2
         self._streams[self._last_stream_id] = _Stream(self._initial_send_window)
         self.send_headers(self._last_stream_id, fields)
@@ -126,7 +134,10 @@ class Http2:
             self._write(frames.HEADERS, END_HEADERS | flags, stream_id, block)
 
     def send_data(self, stream_id: int, buffers: Sequence[Buffer]) -> bool:
-        """False if a part waits for a window; the event `Sent` follows then. The buffers are not copied."""
+        """Queue data for a stream without copying it, and return whether all of it fitted into the flow-control windows.
+
+        If not, the rest waits for a window, and the event `Sent` follows.
+        """
         stream = self._streams.get(stream_id)
         if stream is None:
             return True
@@ -138,19 +149,22 @@ class Http2:
         return self._drain(stream_id, stream)
 
     def finish(self, stream_id: int, trailers: Fields) -> None:
-        """Send nothing more after the data that waits. A client has no trailers."""
+        """End this side of a stream after its queued data. A server sends the `trailers`; a client has none."""
         stream = self._streams.get(stream_id)
         if stream is not None and stream.trailers is None:
             stream.trailers = trailers
             self._drain(stream_id, stream)
 
     def is_grant_due(self, stream_id: int) -> bool:
-        """Whether so much has arrived on the stream that `grant` would open its window."""
+        """Return whether a quarter of the stream's window is used up, so that `grant` would send a WINDOW_UPDATE."""
         stream = self._streams.get(stream_id)
         return stream is not None and stream.ungranted >= WINDOW_BYTES // 4
 
     def grant(self, stream_id: int) -> bool:
-        """All data that was received on the stream is used. True if this caused output."""
+        """Reopen a stream's receive window if that is due, and return whether a WINDOW_UPDATE was queued.
+
+        Call it when all data that was received on the stream is consumed.
+        """
         if not self.is_grant_due(stream_id):
             return False
         stream = self._streams[stream_id]
@@ -162,12 +176,12 @@ class Http2:
         self._write(frames.PING, 0, 0, bytes(PING_PAYLOAD.size))
 
     def go_away(self, error: ProtocolError) -> None:
-        """Tell the other side why the connection ends (section 5.4.1)."""
+        """Queue a GOAWAY frame that gives the other side the reason why the connection ends (section 5.4.1)."""
         last_served = 0 if self._is_client else max(self._last_stream_id, 0)
         self._write(frames.GOAWAY, 0, 0, GOAWAY_HEAD.pack(last_served, error.code) + str(error).encode())
 
     def _drain(self, stream_id: int, stream: _Stream) -> bool:
-        """Write as much as the windows allow. True if nothing is left."""
+        """Move as much of a stream's queued data to the output as the windows allow. Return True if nothing is left."""
         while stream.unsent:
             room = self._room_in(stream)
             if room <= 0:
@@ -178,7 +192,7 @@ class Http2:
         return True
 
     def _room_in(self, stream: _Stream) -> int:
-        """The bytes that the next frame of data may have."""
+        """Return the maximum size of the stream's next DATA frame."""
         return min(self._send_window, stream.send_window, self._frame_bytes)
 
     def _write_data(self, stream_id: int, stream: _Stream, pieces: Sequence[Buffer], size: int) -> None:
@@ -200,7 +214,10 @@ class Http2:
     # --- receiving
 
     def receive(self, data: memoryview) -> list[Event]:
-        """What the bytes mean. The pieces of `Data` are views of them. Raises ProtocolError."""
+        """Process received bytes, and return the resulting events.
+
+        `Data` may contain views of the bytes. Raises ProtocolError.
+        """
         for frame in self._reader.receive(data):
             try:
                 self._on_frame(frame)
@@ -273,7 +290,7 @@ class Http2:
         self._headers = None if frame.flags & END_HEADERS else frame
         if self._headers is not None:
             return
-        # Also for a stream that has ended: all headers change the table of the decoder.
+        # Decode them even if the stream has ended: all headers change the decoder's table.
         fields = {str(name): str(value) for name, value in self._decoder.decode(bytes(frame.payload))}
         stream_id = frame.stream_id
         are_trailers = frame.flags & END_STREAM and ":path" not in fields and stream_id <= self._last_stream_id
@@ -288,6 +305,7 @@ class Http2:
                 self._on_end(stream_id)
 
     def _accept(self, stream_id: int) -> bool:
+        """Register a stream that the client has begun. Return False if it is refused because too many are open."""
         if stream_id <= self._last_stream_id or stream_id % 2 == 0:
             raise ProtocolError(f"stream {stream_id} cannot begin after stream {self._last_stream_id}")
         self._last_stream_id = stream_id
@@ -343,7 +361,7 @@ def _checked_window(size: int) -> int:
 
 
 def _take(buffers: deque[Buffer], size_max: int) -> tuple[list[Buffer], int]:
-    """Remove up to `size_max` bytes from the beginning. Returns them, and their size."""
+    """Remove up to `size_max` bytes from the front of `buffers`, and return them with their size."""
     pieces, size = [], 0
     while buffers and size < size_max:
         pieces.append(buffers.popleft())

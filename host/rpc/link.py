@@ -1,7 +1,7 @@
 """One connection between two nodes, on the event loop: the shell of `Http2`.
 
-The death of the other process closes the connection, and is seen at once. Both sides send pings, and a side that has received
-nothing for three seconds (a cut cable, SIGSTOP) gives the connection up.
+If the other process dies, the connection closes, which is noticed at once. Both sides send pings, and a side that has received
+nothing for three seconds (a broken cable, SIGSTOP) aborts the connection.
 """
 
 import asyncio
@@ -14,17 +14,17 @@ from quorumlog.host.ports import Buffer
 from .frames import ProtocolError
 from .http2 import Data, Event, Fields, Finished, Headers, Http2, Reset, Sent
 
-# Ticks are counted, not seconds: if this node itself stands still, it reads what has arrived before it gives anybody up.
+# Ticks are counted, not seconds: after a stall of this node itself, it reads what has arrived before it aborts a connection.
 TICK_S, PING_TICKS, SILENT_TICKS_MAX = 0.5, 3, 6
 IDLE_TICKS_MAX = 120  # without requests: grpcio reads such a connection only now and then
 GOAWAY_TIMEOUT_S = 0.2
-STRANGER_BYTES_MAX = 8 << 10  # that a client may send before one of its requests is admitted
-UNREAD_BYTES_MAX = 256 << 20  # a side that opens its windows and then does not read
+STRANGER_BYTES_MAX = 8 << 10  # the bytes that a client may send before one of its requests is authenticated
+UNREAD_BYTES_MAX = 256 << 20  # limits the write buffer if the other side opens its windows and then does not read
 JOINED_BYTES_MAX = 16 << 10  # one record of TLS: copying so little costs less than writing its pieces
 
 
 class Receiver(Protocol):
-    """What a link needs of each of its streams. The methods are the events of `Http2`."""
+    """The callbacks through which a link delivers the events of `Http2` to one of its streams."""
 
     def on_headers(self, fields: Fields) -> None: ...
     def on_data(self, piece: memoryview) -> None: ...
@@ -37,7 +37,7 @@ OnRequest = Callable[["Link", int, Fields], None]
 
 
 def with_small_joined(buffers: Sequence[Buffer]) -> list[Buffer]:
-    """The same bytes, with small neighbours in one buffer. TLS makes at least one record of each buffer."""
+    """Return the buffers with each run of small ones joined into one, because TLS makes at least one record of each buffer."""
     joined: list[Buffer] = []
     for is_small, group in groupby(buffers, lambda buffer: len(buffer) < JOINED_BYTES_MAX):
         neighbours = list(group)
@@ -46,15 +46,21 @@ def with_small_joined(buffers: Sequence[Buffer]) -> list[Buffer]:
 
 
 class Link(asyncio.BufferedProtocol):
-    """Owned by the port that accepted it, or by the stream for which it was opened."""
+    """One HTTP/2 connection between two nodes: it joins a socket to `Http2`, and delivers events to the streams.
+
+    It is owned by the port that accepted it, or by the stream for which it was opened.
+    """
 
     def __init__(self, buffer: memoryview, on_request: OnRequest | None = None) -> None:
-        """The links of an event loop may share the `buffer` for reading. Without `on_request` this is the client's side."""
+        """Create the server's side of a connection, or the client's side if `on_request` is None.
+
+        The links of one event loop may share the read `buffer`.
+        """
         self.receivers: dict[int, Receiver] = {}
-        self.is_trusted = on_request is None
+        self.is_trusted = on_request is None  # on a server, True after the first authenticated request
         self.lost = asyncio.Event()
         self.host = ""  # the address of the other side
-        self.certificate: bytes | None = None  # in DER, if the other side has proved that it has one of our CA
+        self.certificate: bytes | None = None  # the other side's certificate (DER), verified against our CA; None without TLS
         self._buffer = buffer
         self._on_request = on_request
         self._http2 = Http2(is_client=on_request is None)
@@ -84,7 +90,7 @@ class Link(asyncio.BufferedProtocol):
         self._flush()
 
     def respond(self, stream_id: int, headers: Fields, buffers: Sequence[Buffer], trailers: Fields) -> None:
-        """A whole response in one write."""
+        """Send a whole response (headers, data and trailers) in one write."""
         self._http2.send_headers(stream_id, headers)
         self._http2.send_data(stream_id, buffers)
         self.finish(stream_id, trailers)
@@ -142,7 +148,10 @@ class Link(asyncio.BufferedProtocol):
     # --- inside
 
     def _go_away(self, error: ProtocolError) -> None:
-        """The streams end now. The socket stays for a moment, because an abort would discard the frame that gives the cause."""
+        """End all streams, send GOAWAY with the error, and close the connection.
+
+        The socket is aborted only after a delay, because an immediate abort would discard the GOAWAY frame.
+        """
         self._http2.go_away(error)
         self._flush()
         transport, self._transport = self._transport, None
@@ -152,6 +161,7 @@ class Link(asyncio.BufferedProtocol):
         self.abort(str(error))
 
     def _receive_from_stranger(self, data: memoryview) -> None:
+        """Process the bytes of a client that is not authenticated yet. Raises ProtocolError beyond STRANGER_BYTES_MAX."""
         allowed, rest = data[: self._stranger_bytes_left], data[self._stranger_bytes_left :]
         self._stranger_bytes_left -= len(allowed)
         self._receive(allowed)
@@ -194,6 +204,7 @@ class Link(asyncio.BufferedProtocol):
             self._transport.writelines(output if self.certificate is None else with_small_joined(output))
 
     def _tick(self) -> None:
+        """Abort the connection if it was silent for too long. Otherwise send a ping if one is due, and set the next timer."""
         self._ticks += 1
         ticks_max = SILENT_TICKS_MAX if self.receivers else IDLE_TICKS_MAX
         if self._ticks - self._received_tick > ticks_max:

@@ -25,7 +25,7 @@ Metadata = Iterable[tuple[str, str | bytes]]
 
 
 class Status(IntEnum):
-    """Those that nodes send."""
+    """The gRPC status codes that nodes send."""
 
     OK = 0
     PERMISSION_DENIED = 7
@@ -36,7 +36,7 @@ class Status(IntEnum):
 
 
 class RpcError(Exception):
-    """Ends one request with a status. Its connection stays."""
+    """An error that ends one gRPC request with a status. The connection stays open."""
 
     def __init__(self, status: Status, reason: str) -> None:
         super().__init__(reason)
@@ -44,6 +44,7 @@ class RpcError(Exception):
 
 
 def framed(buffers: Sequence[Buffer]) -> list[Buffer]:
+    """Return the buffers of one message, preceded by gRPC's length prefix."""
     size = sum(map(len, buffers))
     assert size <= MESSAGE_BYTES_MAX, size
     return [PREFIX.pack(0, size), *buffers]
@@ -58,7 +59,7 @@ class MessageReader:
         self._message = io.BytesIO()  # becomes `bytes` without another copy
 
     def receive(self, data: memoryview) -> Iterator[bytes]:
-        """The messages that are complete now. Raises RpcError."""
+        """Consume the next data of the stream, and yield each message that it completes. Raises RpcError."""
         while data:
             if not self._missing:
                 if not self._prefix and len(data) >= PREFIX.size and (end := PREFIX.size + _size_of(data)) <= len(data):
@@ -101,7 +102,7 @@ def trailers(status: Status, reason: str) -> dict[str, str]:
 
 
 def failure_in(fields: Mapping[str, str]) -> str | None:
-    """Why the headers or trailers of a response mean a failure, if they do. A proxy may have sent them."""
+    """Return a description of the failure that a response's headers or trailers report, or None. A proxy may have sent them."""
     status = fields.get("grpc-status")
     if status in (None, "0") and ":status" in fields:
         if fields[":status"] == "200" and _is_grpc(fields):
@@ -116,7 +117,10 @@ def failure_in(fields: Mapping[str, str]) -> str | None:
 
 
 def http_refusal(fields: Mapping[str, str]) -> dict[str, str] | None:
-    """The response to a request that is not gRPC. Other clients of HTTP would take gRPC's status 200 for a success."""
+    """Return the headers of an HTTP error for a request that is not gRPC, or None for a gRPC request.
+
+    Other HTTP clients would take the status 200 of a gRPC error for a success.
+    """
     if not _is_grpc(fields):
         return {":status": "415"}
     return None if fields.get(":method") == "POST" else {":status": "405", "allow": "POST"}
@@ -127,7 +131,7 @@ def _is_grpc(fields: Mapping[str, str]) -> bool:
 
 
 def metadata_in(fields: Mapping[str, str]) -> Metadata:
-    """Binary values that are not valid are left out."""
+    """Yield the gRPC metadata in HTTP/2 headers. Binary values are decoded from Base64, and left out if they are invalid."""
     for name, value in fields.items():
         with suppress(binascii.Error):
             yield name, base64.b64decode(value.encode() + b"==") if name.endswith(BINARY) else value

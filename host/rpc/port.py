@@ -15,7 +15,7 @@ from .link import Link
 
 logger = logging.getLogger(__name__)
 
-STRANGERS_MAX = 256  # connections without an admitted request
+STRANGERS_MAX = 256  # connections without an authenticated request
 HANDSHAKE_TIMEOUT_S = 5.0
 ACCEPT_PAUSE_S = 0.002  # between two handshakes of TLS, so that many of them leave time for other work
 ERROR_PAUSE_S = 0.1
@@ -25,7 +25,10 @@ ANY_ADDRESS = ("0.0.0.0", "::")
 
 
 class Port:
-    """Owned by the node's peers. `tls` returns the context for the next connection, or None."""
+    """The listening sockets for other nodes, and the connections that they have accepted.
+
+    `GrpcPeers` owns it. `tls` returns the TLS context for the next connection, or None.
+    """
 
     def __init__(self, new_link: Callable[[], Link], tls: Callable[[], ssl.SSLContext | None]) -> None:
         self._refusals: set[tuple[str, str]] = set()
@@ -35,7 +38,7 @@ class Port:
         self._links: dict[Link, asyncio.Task[None]] = {}
 
     def listen(self, host: str, port: int) -> int:
-        """On all addresses of the host; on any free port if it is 0. Returns the port. Raises OSError."""
+        """Listen on all addresses of the host, and return the port. With port 0, any free port is used. Raises OSError."""
         for listener in _bind_all(host, port):
             listener.setblocking(False)
             self._listening[listener] = asyncio.create_task(self._accept_all(listener), name="accept peers")
@@ -53,7 +56,7 @@ class Port:
         await cancel_and_wait(list(self._links.values()))
 
     def log_refusal(self, host: str, reason: str) -> None:
-        """Once, since a wrong peer tries again and again."""
+        """Log that a peer was refused, once for each host and reason, because a misconfigured peer keeps retrying."""
         if (host, reason) in self._refusals:
             return
         if len(self._refusals) >= REFUSALS_MAX:
@@ -75,7 +78,7 @@ class Port:
             await sleep(ACCEPT_PAUSE_S if self._tls() else 0)
 
     def _make_room(self) -> None:
-        """The oldest stranger goes: a node needs only milliseconds to prove who it is."""
+        """Close the oldest unauthenticated connection if there are too many. A real node authenticates within milliseconds."""
         strangers = [task for link, task in self._links.items() if not link.is_trusted and not task.cancelling()]
         if len(strangers) >= STRANGERS_MAX:
             strangers[0].cancel()
@@ -124,7 +127,7 @@ async def cancel_and_wait(tasks: list[asyncio.Task[None]]) -> None:
 
 
 async def connect_to_any(link: Link, ips: Sequence[str], port: int, tls: ssl.SSLContext | None, name: str) -> None:
-    """Try the addresses in order. With TLS the certificate must have the `name`. Raises OSError."""
+    """Connect the link to the first of the addresses that accepts. With TLS, the certificate must have `name`. Raises OSError."""
     loop = asyncio.get_running_loop()
     for count, ip in enumerate(ips, 1):
         try:
@@ -137,7 +140,7 @@ async def connect_to_any(link: Link, ips: Sequence[str], port: int, tls: ssl.SSL
 
 
 async def is_port_refused(ips: Sequence[str], port: int) -> bool:
-    """True if every address says that nothing listens. Raises OSError for any other failure."""
+    """Return whether all addresses refuse a TCP connection to the port. Raises OSError for any other failure."""
     for ip in ips:
         with socket.socket(socket.AF_INET6 if ":" in ip else socket.AF_INET) as probe, suppress(ConnectionRefusedError):
             probe.setblocking(False)

@@ -13,13 +13,19 @@ from contextlib import suppress
 
 
 class Resolver:
-    """Owned by the node's peers. Each name has at most one lookup at a time, in a thread that does not delay the exit."""
+    """Resolves host names, with at most one lookup at a time for each name.
+
+    `GrpcPeers` owns it. Each lookup has a daemon thread, which does not delay the exit of the process.
+    """
 
     def __init__(self) -> None:
         self._lookups: dict[str, Future[list[str]]] = {}
 
     async def resolve(self, host: str) -> list[str]:
-        """At least one address; nothing is cached. Raises OSError, or UnicodeError for a name that DNS cannot have."""
+        """Return the IP addresses of a host, at least one. Nothing is cached.
+
+        Raises OSError, or UnicodeError for a name that is not valid in DNS.
+        """
         with suppress(ValueError):
             return [str(ipaddress.ip_address(host))]
         lookup = self._lookups.get(host)

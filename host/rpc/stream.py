@@ -22,7 +22,9 @@ CLOSED_HERE, CLOSED_THERE = "it was closed by this node", "the other node closed
 
 
 class Stream(ABC):
-    """Implements `PeerStream`, and the `Receiver` of its link. Owned by the code that opened or serves it.
+    """The base class of gRPC requests between nodes: implements `PeerStream`, and the `Receiver` of its link.
+
+    It is owned by the code that opened or serves it.
 
     A cancelled `receive` loses nothing. A cancelled `send` sends all of its message, or nothing.
     """
@@ -34,9 +36,9 @@ class Stream(ABC):
         self._reader = MessageReader()
         self._arrived: deque[bytes] = deque()  # limited by the window, which is granted only if this is empty
         self._on_message: Callable[[bytes], None] | None = None  # during `receive_each`
-        self._failure: Exception | None = None  # of `_on_message`
+        self._failure: Exception | None = None  # what `_on_message` has raised
         self._headers: Fields | None = None
-        self._is_sent = True
+        self._is_sent = True  # False while a part of the last message waits for a flow-control window
         self._changed = asyncio.Event()
         self._end_reason: str | None = None
         link.receivers[stream_id] = self
@@ -70,7 +72,8 @@ class Stream(ABC):
                 await self._next_change()
             raise self._failure
         except asyncio.CancelledError:
-            if self._failure is not None:  # raised instead, it could be caught, and the cancellation would be lost
+            # only logged: if it were raised, it could be caught, and the cancellation would be lost
+            if self._failure is not None:
                 logger.error("a message of node %d failed while its stream was stopped", self.node_id, exc_info=self._failure)
             raise
         finally:
@@ -82,9 +85,9 @@ class Stream(ABC):
 
     @abstractmethod
     def fail(self, error: RpcError) -> None:
-        """End the request for both sides."""
+        """End the request with an error, for both sides."""
 
-    # --- what the link reports
+    # --- events of the link
 
     def on_headers(self, fields: Fields) -> None:
         if (failure := failure_in(fields)) is not None:
@@ -128,7 +131,7 @@ class Stream(ABC):
             self._changed.set()
 
     def _end(self, reason: str) -> None:
-        """From now on `send` raises PeerGone, and so does `receive` after the messages that have arrived."""
+        """Mark the stream as ended: `send` raises PeerGone from now on, and `receive` after the messages that have arrived."""
         self._end_reason = self._end_reason or reason
         self._changed.set()
 
@@ -143,10 +146,10 @@ class Stream(ABC):
 
 
 class OpenedStream(Stream):
-    """The client's side. It has the link to itself, and closes it."""
+    """The client's side of a stream. It is the only stream of its link, and closes the link when it ends."""
 
     async def headers(self) -> Fields:
-        """Wait until the server has accepted the stream. Raises PeerGone."""
+        """Wait until the server has accepted the stream, and return its response headers. Raises PeerGone."""
         while self._headers is None:
             await self._next_change()
         return self._headers
@@ -170,7 +173,7 @@ class OpenedStream(Stream):
 
 
 class ServedStream(Stream):
-    """The server's side of a stream whose headers were answered."""
+    """The server's side of a stream, after the response headers were sent."""
 
     async def close(self) -> None:
         await super().close()
@@ -193,7 +196,7 @@ class ServedCall(Stream):
     """The server's side of a call: one message arrives, and `respond` or `fail` ends it."""
 
     handler: asyncio.Task[None]
-    """Cancelled if the caller does not wait any more."""
+    """The task that handles the call. It is cancelled if the caller stops waiting."""
 
     def respond(self, response: bytes) -> None:
         message = framed([response])
@@ -211,5 +214,5 @@ class ServedCall(Stream):
 
 
 def refuse(link: Link, stream_id: int, error: RpcError) -> None:
-    """Respond with nothing but a status."""
+    """End a request with a response that has only the error's status, and no message."""
     link.finish(stream_id, response_headers() | trailers(error.status, str(error)))

@@ -18,7 +18,7 @@ ADVICE = {  # by OpenSSL's X509_V_ERR codes
 
 
 class PeerTls:
-    """The contexts for one set of credentials. Raises Refused if OpenSSL cannot use them."""
+    """The server's and the client's TLS contexts for a node's credentials. Raises Refused if OpenSSL cannot use them."""
 
     def __init__(self, credentials: PeerCredentials) -> None:
         self.credentials = credentials
@@ -30,7 +30,10 @@ class PeerTls:
 
 
 def handshake_fault(credentials: PeerCredentials, name: str) -> str | None:
-    """Why a node with the same CAs would refuse the node `name`, as a server or as a client. Uses a handshake in memory."""
+    """Try a TLS handshake in memory with these credentials on both sides, and return why it fails, or None.
+
+    This shows whether a node with the same CAs would refuse the node `name`, as a server or as a client.
+    """
     requests, responses = ssl.MemoryBIO(), ssl.MemoryBIO()
     client = _prepared(ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT), credentials).wrap_bio(responses, requests, server_hostname=name)
     server = _prepared(ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER), credentials).wrap_bio(requests, responses, server_side=True)
@@ -46,6 +49,7 @@ def handshake_fault(credentials: PeerCredentials, name: str) -> str | None:
 
 
 def _prepared(context: ssl.SSLContext, credentials: PeerCredentials) -> ssl.SSLContext:
+    """Configure a context for mutual TLS and HTTP/2 with these credentials, and return it."""
     context.verify_mode = ssl.CERT_REQUIRED
     context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN  # as in grpcio: the CA of a cluster need not be a root
     context.set_alpn_protocols(["h2"])
@@ -57,7 +61,10 @@ def _prepared(context: ssl.SSLContext, credentials: PeerCredentials) -> ssl.SSLC
 
 @contextmanager
 def as_file(content: bytes) -> Iterator[str]:
-    """The path of a pipe. Python loads keys only from files, and the real ones may have changed since they were checked."""
+    """Yield a path from which `content` can be read once: a pipe, or on Windows a temporary file.
+
+    Python loads keys only from files, and the real files may have changed since they were checked.
+    """
     if not os.path.isdir("/dev/fd"):  # Windows, where only nodes in memory run
         with tempfile.TemporaryDirectory() as directory:
             (path := Path(directory, "content")).write_bytes(content)
