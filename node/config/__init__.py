@@ -1,6 +1,6 @@
 """The settings with which a node starts. `metadata/configs/` has those that Kafka clients can see.
 
-Change here: such a setting.
+Change here: a setting with which a node starts.
 """
 
 from .address import Address, ConfigError, parse_address, parse_voters

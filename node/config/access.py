@@ -19,7 +19,7 @@ CLIENT_AUTH = {"none": ssl.CERT_NONE, "requested": ssl.CERT_OPTIONAL, "required"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AccessSettings(OAuthSettings):
-    """Part of `NodeConfig`."""
+    """The part of `NodeConfig` for listeners, TLS, SASL, authorization, delegation tokens and the audit log."""
 
     kafka_listen: str = setting(
         "Address on which the node listens for Kafka clients, `host:port`; or several listeners with names, separated by "
@@ -123,11 +123,14 @@ class AccessSettings(OAuthSettings):
 
     @property
     def listeners(self) -> tuple[ListenerConfig, ...]:
-        """Raises ConfigError."""
+        """The parsed Kafka listeners, in the order of `kafka_listen`. Raises ConfigError."""
         return parse_listeners(listen=self.kafka_listen, advertised=self.kafka_advertised, protocols=self.kafka_protocols)
 
     def client_auth(self, listener: ListenerConfig) -> ssl.VerifyMode:
-        """Whether its clients must have certificates. With SASL they prove their identity otherwise, as in Kafka."""
+        """Return whether a listener requires, requests or ignores client certificates.
+
+        Only SSL listeners use them. With SASL, clients prove their identity otherwise, as in Kafka.
+        """
         return CLIENT_AUTH[self.tls_client_auth] if listener.protocol is SecurityProtocol.SSL else ssl.CERT_NONE
 
     def accepts_anonymous(self, listener: ListenerConfig) -> bool:
@@ -135,19 +138,19 @@ class AccessSettings(OAuthSettings):
 
     @property
     def authenticates_clients(self) -> bool:
-        """Whether a client can prove its identity to any listener."""
+        """Whether at least one listener can authenticate its clients, by SASL or by certificates."""
         return any(one.protocol.uses_sasl or self.client_auth(one) is not ssl.CERT_NONE for one in self.listeners)
 
     @property
     def principal_rules(self) -> tuple[Rule, ...]:
-        """Raises ConfigError."""
+        """The parsed rules that map the subject of a client certificate to a principal. Raises ConfigError."""
         try:
             return parse_rules(self.tls_principal_mapping_rules)
         except ValueError as error:
             raise ConfigError(f"tls_principal_mapping_rules: {error}") from error
 
     def check_tls(self) -> None:
-        """Raises ConfigError if a listener lacks a file."""
+        """Check that the principal mapping rules are valid, and that each listener's TLS files are set. Raises ConfigError."""
         _ = self.principal_rules
         for listener in self.listeners:
             needed = ["tls_certificate_file", "tls_key_file"] if listener.protocol.uses_tls else []
@@ -159,21 +162,24 @@ class AccessSettings(OAuthSettings):
 
     @property
     def needs_passwords(self) -> bool:
-        """Whether a client can log in only as a user that the cluster stores."""
+        """Whether every client must log in as a user that the cluster stores: all listeners use SASL, without OAUTHBEARER."""
         return all(one.protocol.uses_sasl for one in self.listeners) and OAUTHBEARER not in self.sasl_mechanism_names
 
     @property
     def sasl_mechanism_names(self) -> tuple[str, ...]:
-        """Raises ConfigError."""
+        """The names of the enabled SASL mechanisms. Raises ConfigError."""
         return parse_mechanisms(self.sasl_mechanisms)
 
     @property
     def access_policy(self) -> AccessPolicy:
-        """Raises ConfigError."""
+        """The authorizer's policy: whether ACLs are enforced, the super users, and the default without ACLs.
+
+        Raises ConfigError.
+        """
         if f",{USER}:" in self.super_users.replace(" ", ""):
             raise ConfigError("super_users: write semicolons between the principals, not commas: User:alice;User:bob")
         try:
-            # By semicolons, as in Kafka: a distinguished name contains commas.
+            # Separated by semicolons, as in Kafka: a distinguished name contains commas.
             super_users = [Principal.parse(text) for text in self.super_users.split(";") if text.strip()]
         except ValueError as error:
             raise ConfigError(f"super_users: {error}") from error
@@ -187,5 +193,5 @@ class AccessSettings(OAuthSettings):
 
     @property
     def kafka_address(self) -> Address:
-        """Where clients of the first listener reach the node."""
+        """The advertised address of the first Kafka listener."""
         return self.listeners[0].advertised

@@ -4,7 +4,7 @@ from dataclasses import dataclass
 
 
 class ConfigError(ValueError):
-    """A setting that cannot be used; the message names it, what was given and what is allowed."""
+    """A setting cannot be used. The message names the setting, its value, and what is allowed."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -17,7 +17,7 @@ class Address:
 
 
 def parse_address(name: str, text: str) -> Address:
-    """`host:port`. Raises ConfigError."""
+    """Parse `host:port`. Raises ConfigError, whose message calls the setting `name`."""
     host, colon, port = text.rpartition(":")
     if not colon or not host or not port.isdigit() or not 0 <= int(port) <= 65535:
         raise ConfigError(f"{name} is {text!r}; expected host:port")
@@ -25,7 +25,7 @@ def parse_address(name: str, text: str) -> Address:
 
 
 def parse_voters(text: str) -> dict[int, Address]:
-    """`1@host:port,2@host:port`. Raises ConfigError."""
+    """Parse `1@host:port,2@host:port,...` into addresses by node id. Raises ConfigError, also for an even number of voters."""
     voters: dict[int, Address] = {}
     for part in filter(None, (piece.strip() for piece in text.split(","))):
         node_id, at, address = part.partition("@")

@@ -26,6 +26,7 @@ def security_values(config: AccessSettings) -> dict[str, str]:
 
 
 def _without_secrets(source: str) -> str:
+    """Return a URL without its user, password, query and fragment. A file path is returned unchanged."""
     if "://" not in source:
         return source
     url = urlsplit(source)

@@ -17,16 +17,17 @@ def setting(
     kafka: str = "",
     secret: bool = False,
 ) -> Any:
-    """A field with its description, its bounds, and the name that Kafka has for it if that is in the table of brokers.
+    """Declare a node setting: a dataclass field with its description, default and allowed values.
 
-    A secret one is never printed.
+    `least` is the minimum. `kafka` is the setting's name in `BROKER_SETTINGS`, if it has one. A `secret` setting is left out of
+    the `repr`.
     """
     metadata = {"doc": doc, "least": least, "choices": tuple(choices), "kafka": kafka}
     return field(default=default, metadata=metadata, repr=not secret)
 
 
 def broker_setting(name: str, default: int | None = None, *, least: int | None = None) -> Any:
-    """A field as the table of brokers' settings has it. `default` and `least` replace Kafka's."""
+    """Declare a node setting from the Kafka broker setting `name`. `default` and `least` override Kafka's values."""
     known = BROKER_SETTINGS[name]
     if least is None and known.type in (SettingType.INT, SettingType.SHORT, SettingType.LONG):
         least = known.least
@@ -34,4 +35,5 @@ def broker_setting(name: str, default: int | None = None, *, least: int | None =
 
 
 def as_text(value: object) -> str:
+    """Format the value of a setting as Kafka does, with booleans in lower case."""
     return str(value).lower() if isinstance(value, bool) else str(value)

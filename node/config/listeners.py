@@ -19,7 +19,7 @@ SEPARATOR = "://"
 
 
 class SecurityProtocol(StrEnum):
-    """With Kafka's names."""
+    """The security protocol of a Kafka listener, under Kafka's name."""
 
     PLAINTEXT = "PLAINTEXT"
     SSL = "SSL"
@@ -44,7 +44,7 @@ class ListenerConfig:
 
 
 def parse_listeners(*, listen: str, advertised: str, protocols: str) -> tuple[ListenerConfig, ...]:
-    """In the order of `listen`. Raises ConfigError."""
+    """Parse the three listener settings into one `ListenerConfig` for each entry of `listen`, in order. Raises ConfigError."""
     listening = _named_addresses("kafka_listen", listen)
     known = _named_addresses("kafka_advertised", advertised)
     for name in known:
@@ -88,7 +88,7 @@ def _protocol_of(name: str, protocols: dict[str, SecurityProtocol]) -> SecurityP
 
 
 def unreachable(listener: ListenerConfig) -> str | None:
-    """Why clients on other machines cannot connect, if the advertised address stands for all addresses of this machine."""
+    """Return an error message if the listener advertises a wildcard address, to which no client can connect; else None."""
     if not _is_wildcard(listener.advertised.host):
         return None
     return (
@@ -98,7 +98,7 @@ def unreachable(listener: ListenerConfig) -> str | None:
 
 
 def unguarded(listener: ListenerConfig, has_client_certificates: bool) -> str | None:
-    """What to change, if anybody on the network can use the listener."""
+    """Return an error message if the listener is open to the network without authentication; otherwise None."""
     authenticates = listener.protocol.uses_sasl or (listener.protocol is SecurityProtocol.SSL and has_client_certificates)
     if authenticates or is_loopback(listener.listen.host):
         return None

@@ -32,13 +32,13 @@ from .unknown import unknown_setting
 
 ENVIRONMENT_PREFIX = "QUORUMLOG_"
 MESSAGE_MARGIN_BYTES = 1 << 20  # of a message between nodes, around the records
-SEPARATORS = {  # of the settings that can be written as lists
+SEPARATORS = {  # the separators of the settings that can be written as TOML lists
     **dict.fromkeys(("voters", "kafka_listen", "kafka_advertised", "kafka_protocols", "sasl_mechanisms"), ","),
     **dict.fromkeys(("group_consumer_assignors", "tls_principal_mapping_rules"), ","),
     "super_users": ";",
     "oauth_scope": " ",
 }
-EXACT = ("cluster_id", "delegation_token_secret")  # stored data depends on each of their characters
+EXACT = ("cluster_id", "delegation_token_secret")  # not stripped or normalized: stored data depends on each of their characters
 REMOTE_OBJECT_BYTES_MAX = 64 << 20  # an object is one request, and is in memory as a whole
 
 
@@ -49,7 +49,9 @@ def load_config(
     overrides: Mapping[str, str] | None = None,
     generation: int = GENERATION,
 ) -> NodeConfig:
-    """Settings from all sources. Raises ConfigError for an unknown name, a wrong type or a value out of bounds.
+    """Load and validate a node's settings from a TOML file, the environment and overrides; later sources win.
+
+    Raises ConfigError for an unknown name, a wrong type or a value out of bounds.
 
     `generation` is that of the data directory, and decides which risks are refused (risks.py).
     """
@@ -73,7 +75,7 @@ def load_config(
 
 
 def parse_settings(settings: Sequence[str]) -> dict[str, str]:
-    """The values of `--set NAME=VALUE`. Raises ConfigError."""
+    """Parse the arguments of `--set NAME=VALUE` into a dictionary. `-` and `.` in names become `_`. Raises ConfigError."""
     parsed: dict[str, str] = {}
     for setting in settings:
         name, equals, value = setting.partition("=")
@@ -84,11 +86,12 @@ def parse_settings(settings: Sequence[str]) -> dict[str, str]:
 
 
 def _subject(message: str) -> str:
-    """The setting with which a message begins."""
+    """Return the name of the setting with which an error message begins."""
     return re.split(r"[\s:';]", message.removeprefix("unknown setting '"), maxsplit=1)[0]
 
 
 def _checked(values: Mapping[str, Any], generation: int) -> NodeConfig:
+    """Convert raw values into a `NodeConfig`, and run all checks on it. Raises ConfigError."""
     known = {spec.name: spec for spec in fields(NodeConfig)}
     for name in values:
         if name not in known:
@@ -103,6 +106,7 @@ def _checked(values: Mapping[str, Any], generation: int) -> NodeConfig:
 
 
 def _convert(spec: "dataclasses.Field[Any]", value: Any) -> Any:
+    """Convert a raw value to the type of its setting, and check its minimum and choices. Raises ConfigError."""
     kinds: dict[object, Callable[[Any], Any]] = {int: _to_int, bool: _to_bool, str: lambda value: _to_text(spec, value)}
     try:
         converted = kinds[spec.type](value)
@@ -119,7 +123,10 @@ def _convert(spec: "dataclasses.Field[Any]", value: Any) -> Any:
 
 
 def _to_text(spec: "dataclasses.Field[Any]", value: Any) -> str:
-    """A list for a single name is a risk (risks.py)."""
+    """Normalize the value of a text setting: join lists, expand paths, strip blanks, and match choices in any letter case.
+
+    A list for a setting that takes one value is reported later, as a risk (risks.py).
+    """
     name, text = spec.name, str(value)
     if name in SEPARATORS and isinstance(value, list):
         return SEPARATORS[name].join(str(one).strip() for one in value)
@@ -145,6 +152,7 @@ def _to_bool(value: Any) -> bool:
 
 
 def _check_together(config: NodeConfig) -> None:
+    """Check the syntax of compound settings, and the rules that involve several settings. Raises ConfigError."""
     parse_voters(config.voters)
     for name in ("peer_listen", "http_listen"):
         parse_address(name, getattr(config, name))
@@ -209,13 +217,16 @@ def _check_http(config: NodeConfig) -> None:
 
 
 def sends_passwords_openly(config: NodeConfig) -> bool:
-    """Whether a password for the HTTP port could be read on its way, and the configuration does not allow this."""
+    """Return whether passwords for the HTTP port would cross the network without TLS, although no setting allows that."""
     is_open = not config.http_tls and not is_loopback(parse_address("http_listen", config.http_listen).host)
     return is_open and not config.allow_passwords_without_tls
 
 
 def _check_request_size(config: NodeConfig) -> None:
-    """The largest batch that a producer can send must reach the followers, or nothing behind it does."""
+    """Check that the largest produce request fits into a message between nodes. Raises ConfigError.
+
+    A batch that cannot reach the followers would block all later batches.
+    """
     most = MESSAGE_BYTES_MAX - config.replication_message_bytes - MESSAGE_MARGIN_BYTES
     if config.request_bytes_max > most:
         raise ConfigError(
@@ -224,7 +235,7 @@ def _check_request_size(config: NodeConfig) -> None:
 
 
 def _check_kafka_bounds(config: NodeConfig) -> None:
-    """Coordinators' settings as their table demands, and each group setting between its bounds. Raises ConfigError."""
+    """Check the coordinators' settings against their table, and each group setting against its bounds. Raises ConfigError."""
     try:
         check_coordinator_config(config.broker_defaults)
     except ClusterError as error:

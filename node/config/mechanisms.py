@@ -11,7 +11,7 @@ from .listeners import ListenerConfig
 
 
 def parse_mechanisms(text: str) -> tuple[str, ...]:
-    """In the given order. Raises ConfigError."""
+    """Parse a comma-separated list of SASL mechanisms, keeping its order. Raises ConfigError for an unknown one."""
     names = split_list(text.upper())
     for name in names:
         if name not in MECHANISMS:
@@ -20,7 +20,10 @@ def parse_mechanisms(text: str) -> tuple[str, ...]:
 
 
 def check_passwords_are_safe(listeners: Sequence[ListenerConfig], mechanisms: Sequence[str]) -> None:
-    """Raises ConfigError if passwords or tokens would be sent over a network in the clear. SCRAM sends none."""
+    """Check that no listener receives passwords or tokens over the network without TLS. Raises ConfigError.
+
+    Only PLAIN and OAUTHBEARER send them; SCRAM does not.
+    """
     revealing = [name for name in mechanisms if name in (PLAIN, OAUTHBEARER)]
     for listener in listeners:
         is_open = listener.protocol.uses_sasl and not listener.protocol.uses_tls and not is_loopback(listener.listen.host)

@@ -18,6 +18,8 @@ RACK_AWARE_SELECTOR = "org.apache.kafka.common.replica.RackAwareReplicaSelector"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class NodeConfig(ShareSettings):
+    """All settings with which a node starts. `load_config` builds and validates it."""
+
     node_id: int = setting("Id of this node. It is unique in the cluster.", least=0)
     cluster_id: str = setting("Name of the cluster. Nodes of other clusters are refused.")
     data_dir: str = setting("Data directory. It must be formatted before the first start.")
@@ -303,10 +305,12 @@ class NodeConfig(ShareSettings):
 
     @property
     def is_voter(self) -> bool:
+        """Whether the setting `voters` names this node. The quorum's current voter set may differ."""
         return self.node_id in self.voter_addresses
 
     @property
     def peer_address(self) -> Address:
+        """The address by which other nodes reach this node."""
         return parse_address("peer_advertised", self.peer_advertised or self.peer_listen)
 
     @property
@@ -323,7 +327,7 @@ class NodeConfig(ShareSettings):
 
     @property
     def broker_defaults(self) -> Mapping[str, str]:
-        """These settings under Kafka's names, where they are not Kafka's defaults: what the tables of configs count as static."""
+        """This node's settings under Kafka's names, where they differ from Kafka's defaults: the static broker configuration."""
         return _broker_defaults(self)
 
 

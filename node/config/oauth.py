@@ -12,7 +12,7 @@ from .fields import setting
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class OAuthSettings:
-    """Part of `AccessSettings`."""
+    """The part of `NodeConfig` for validating OAUTHBEARER tokens."""
 
     oauth_keys: str = setting(
         "For OAUTHBEARER: the public keys of the identity provider (JWKS), as an https URL or a file. They are read again every "
@@ -44,7 +44,10 @@ class OAuthSettings:
         )
 
     def check_oauth(self) -> None:
-        """Raises ConfigError for keys that are missing, or with which too many tokens would be accepted."""
+        """Check that `oauth_keys` is set, and that a URL there is secure and comes with an issuer and an audience.
+
+        Raises ConfigError otherwise.
+        """
         if not self.oauth_keys:
             raise ConfigError("sasl_mechanisms has OAUTHBEARER; set oauth_keys to the keys of the identity provider")
         if "://" not in self.oauth_keys:

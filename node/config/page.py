@@ -130,7 +130,7 @@ These settings of topics and brokers are accepted and shown, so that Kafka's too
 
 
 def render() -> str:
-    """The whole page, in Markdown."""
+    """Return the configuration reference page, in Markdown."""
     brokers = [setting for setting in BROKER_SETTINGS.values() if not _is_topics(setting)]
     return "".join(
         (
@@ -172,7 +172,7 @@ def _effective(settings: Iterable[Setting]) -> list[Setting]:
 
 
 def _by_reason(settings: Iterable[Setting]) -> Iterator[str]:
-    """One list item for each reason why settings have no effect."""
+    """Yield a Markdown list item for each reason why settings have no effect, with the names of those settings."""
     names: defaultdict[str, list[str]] = defaultdict(list)
     for setting in settings:
         if setting.documentation.startswith(NO_EFFECT):
@@ -183,6 +183,7 @@ def _by_reason(settings: Iterable[Setting]) -> Iterator[str]:
 
 
 def _is_topics(setting: Setting) -> bool:
+    """Return whether a broker setting is the default of a topic setting."""
     return any(setting.name == topics.broker_name for topics in TOPIC_SETTINGS.values())
 
 
@@ -204,7 +205,10 @@ def _inherited_row(setting: Setting) -> str:
 
 
 def _default(setting: Setting) -> str:
-    """The default of a node's setting replaces Kafka's. A node that has 0 there works the value out."""
+    """Return the default to document: that of the matching node setting, or else Kafka's.
+
+    A node setting's default of 0 is skipped, because it means that the node computes the value.
+    """
     specs = (spec for spec in dataclasses.fields(NodeConfig) if spec.metadata["kafka"] == (setting.broker_name or setting.name))
     defaults = (as_text(spec.default) for spec in specs if spec.default is not dataclasses.MISSING)
     return next((text for text in defaults if text != "0"), setting.default)

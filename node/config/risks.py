@@ -25,7 +25,10 @@ class Risk(Value, frozen=True):
 
 
 def check_risks(config: NodeConfig, generation: int) -> list[str]:
-    """The warnings for a data directory of this generation. Raises ConfigError for a risk that is refused on it."""
+    """Check the settings for dangerous values, and return warnings about those that this data directory still tolerates.
+
+    Raises ConfigError for a risk that is refused on a data directory of this `generation`.
+    """
     risks = list(_risks(config))
     for risk in risks:
         if generation >= risk.refused_since:
@@ -38,6 +41,7 @@ def check_risks(config: NodeConfig, generation: int) -> list[str]:
 
 
 def _changed_meanings(config: NodeConfig, generation: int) -> list[str]:
+    """Return warnings about settings whose meaning has changed since the version that formatted the data directory."""
     rules = config.tls_principal_mapping_rules
     if generation >= 3 or not ASCII_ONLY.search(rules) or "(?U)" in rules:
         return []

@@ -8,7 +8,7 @@ from .fields import broker_setting
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ShareSettings(AccessSettings):
-    """Part of `NodeConfig`."""
+    """The part of `NodeConfig` for share groups and their dead-letter topics."""
 
     group_share_session_timeout_ms: int = broker_setting("group.share.session.timeout.ms")
     group_share_min_session_timeout_ms: int = broker_setting("group.share.min.session.timeout.ms")

@@ -1,11 +1,11 @@
-"""Explains a name that is no setting of a node. It is often a typing error, or a line of Kafka's server.properties."""
+"""Explains an unknown setting of a node. It is often a typing error, or a line of Kafka's server.properties."""
 
 import difflib
 from dataclasses import fields
 
 from .node_config import NodeConfig
 
-OF_KAFKA = {  # beside those that the settings declare
+OF_KAFKA = {  # Kafka's names for node settings, in addition to those that the settings declare
     "broker.id": "node_id",
     "broker.rack": "rack",
     "listeners": "kafka_listen",
@@ -18,6 +18,7 @@ OF_KAFKA = {  # beside those that the settings declare
 
 
 def unknown_setting(name: str, value: object) -> str:
+    """Return the error message for an unknown setting, with the setting that was probably meant, or else all known ones."""
     while isinstance(value, dict) and value:  # TOML reads a key with dots as nested tables
         part, value = next(iter(value.items()))
         name += f".{part}"

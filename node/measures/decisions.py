@@ -6,17 +6,20 @@ from quorumlog.wire.ids import NodeId
 
 
 class Decisions:
-    """Owned by the node's metrics, which subscribe `on_image` to the cluster."""
+    """Counts the ISR changes and leader elections of the partitions that this node leads.
+
+    The node's metrics own it, and subscribe `on_image` to the cluster.
+    """
 
     def __init__(self, node_id: NodeId) -> None:
         self._node_id = node_id
         self.isr_shrinks = 0
         self.isr_expands = 0
         self.elections = 0
-        """Partitions for which this node was elected as leader."""
+        """The number of times that this node was elected as the leader of a partition."""
 
     def on_image(self, old: Image, image: Image, records: tuple[Record, ...] | None) -> None:
-        """A snapshot (`records` is None) contains no changes."""
+        """Count the ISR changes and elections in a metadata update. A snapshot (`records` is None) is not counted."""
         changed = {(one.topic_id, one.partition) for one in records or () if isinstance(one, PartitionChange)}
         for topic_id, partition in changed:
             name = image.topic_names.get(topic_id, "")

@@ -1,6 +1,6 @@
-"""How long something took, counted in buckets as Prometheus' histograms have them.
+"""A cheap histogram of durations, with buckets as in Prometheus.
 
-The SDK's own histogram would cost about thirty calls of Python for each duration. This one costs two.
+The OpenTelemetry SDK's histogram would cost about thirty Python calls for each duration. This one costs two.
 """
 
 from bisect import bisect_left
@@ -10,7 +10,7 @@ BOUNDS_S = (0.0005, 0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1.0, 2
 
 
 class Durations:
-    """Owned by the part that measures. One thread adds, and any may read."""
+    """A histogram of durations in seconds, with the buckets `BOUNDS_S`. One thread adds to it, and any thread may read it."""
 
     __slots__ = ("counts", "sum_s")
 

@@ -1,7 +1,7 @@
-"""The form in which a metric is declared, and in which its values are observed.
+"""The types for declaring a metric, and for observing its values.
 
-An observer runs only when the metrics are read, on a thread beside the event loop. It therefore copies a collection that changes
-(`list`, `dict`) before it goes through it.
+An observer runs only when the metrics are read, on another thread than the event loop. It therefore copies a collection that
+changes (`list`, `dict`) before it iterates over it.
 """
 
 from collections.abc import Callable, Iterable, Mapping
@@ -23,7 +23,7 @@ class Kind(Enum):
 
 
 class Metric(Value, frozen=True):
-    """`name` is that of OpenTelemetry, without the prefix."""
+    """The declaration of a metric. `name` is its OpenTelemetry name without the prefix; `kafka` names Kafka's equivalent."""
 
     name: str
     kind: Kind
@@ -34,7 +34,7 @@ class Metric(Value, frozen=True):
 
     @property
     def prometheus_name(self) -> str:
-        """The family's name at /metrics. The series of a histogram have the endings _bucket, _sum and _count."""
+        """The name of the metric at /metrics. The series of a histogram add the endings _bucket, _sum and _count."""
         ending = "_total" if self.kind is Kind.COUNTER else ""
         return f"{PREFIX}_{self.name.replace('.', '_')}{UNITS[self.unit]}{ending}"
 
@@ -55,7 +55,7 @@ PARTITION = ("topic", "partition")
 
 
 class Observation(NamedTuple):
-    """The value of one series."""
+    """The current value of one series of a metric, with its labels."""
 
     value: float
     attributes: Mapping[str, str | int] | None = None
@@ -65,10 +65,12 @@ Observe = Callable[[], Iterable[Observation]]
 
 
 def single(value: Callable[[], float]) -> Observe:
+    """Return an observer for a metric with one series, whose value the function `value` returns."""
     return lambda: [Observation(value())]
 
 
 def by_label(label: str, values: Callable[[], Mapping[str, float]]) -> Observe:
+    """Return an observer with one series for each item of `values()`, whose key becomes the value of `label`."""
     return lambda: [Observation(value, {label: name}) for name, value in dict(values()).items()]
 
 

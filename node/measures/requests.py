@@ -28,7 +28,7 @@ class ApiTimes:
 
 
 class RequestTimes:
-    """Owned by the clients of a node."""
+    """Histograms of the durations of client requests, by API key and phase. The node's `Clients` owns them."""
 
     def __init__(self) -> None:
         self.by_api: defaultdict[int, ApiTimes] = defaultdict(ApiTimes)

@@ -18,19 +18,19 @@ from .durations import Durations
 logger = logging.getLogger(__name__)
 
 PROBE_S = 0.1
-LATE_SHARE = 0.25  # of the session timeout
-STARVED_S = 30.0  # for which the metric stays 1, so that no scrape misses it
+LATE_SHARE = 0.25  # lateness counts as starvation from this share of the session timeout on
+STARVED_S = 30.0  # how long the metric stays 1, so that no scrape misses it
 LINE_INTERVAL_S = 10.0
 OVERLOAD = 2.0  # tasks for each CPU
 
 
 def read_load() -> float:
-    """Tasks that ran or waited for a CPU in the last minute, for each CPU."""
+    """Return the machine's load average of the last minute, divided by the number of CPUs."""
     return os.getloadavg()[0] / (os.cpu_count() or 1)
 
 
 class Starvation:
-    """Owned by the node's process."""
+    """Measures how late the event loop wakes up, and logs the likely cause of a long stall. The node's process owns it."""
 
     def __init__(
         self,
@@ -40,7 +40,7 @@ class Starvation:
         waited_s: Callable[[], float | None] = read_waited_s,
         load: Callable[[], float] = read_load,
     ) -> None:
-        """`now` is a monotonic clock."""
+        """Create the monitor. `now` is a monotonic clock; `waited_s` and `load` read the thread's CPU wait and the load."""
         self.lags = Durations()
         self.waited_s = waited_s() or 0.0
         self._now = now
@@ -53,9 +53,11 @@ class Starvation:
 
     @property
     def is_starved(self) -> bool:
+        """Whether the event loop has stalled for a quarter of the session timeout within the last STARVED_S."""
         return self._now() - self._late_at < STARVED_S
 
     async def watch(self) -> None:
+        """Measure the lag of the event loop every PROBE_S, until the task is cancelled."""
         woken = self._now()
         while True:
             await sleep(PROBE_S)
@@ -64,7 +66,7 @@ class Starvation:
             self.on_probe(max(0.0, woken - due))
 
     def on_probe(self, lag_s: float) -> None:
-        """The event loop woke up so late."""
+        """Record that the event loop woke up `lag_s` late, and log a warning if that endangers the node's session."""
         self.lags.add(lag_s)
         waited_s = self._read_waited_s()
         waited_now_s = None if waited_s is None else waited_s - self.waited_s
@@ -84,7 +86,10 @@ class Starvation:
 
 
 def _cause(lag_s: float, waited_s: float | None, load: float) -> str:
-    """Also another thread of the node may have waited for a CPU, and held Python's lock: the load shows it."""
+    """Return the likely cause of a stall, as text for the log.
+
+    Another thread of the node may have waited for a CPU while it held the GIL. Only the machine's load shows that.
+    """
     if waited_s is not None and waited_s >= lag_s / 2:
         return f"the machine is overloaded, and the node waited {waited_s:.2f} s for a CPU"
     if load >= OVERLOAD:

@@ -8,7 +8,7 @@ from collections.abc import Callable
 
 
 class Traffic:
-    """Owned by the node's writes."""
+    """Counters of the bytes and records that clients produce and fetch, by topic. The node's `Writes` owns them."""
 
     def __init__(self) -> None:
         self.bytes_in: defaultdict[str, int] = defaultdict(int)

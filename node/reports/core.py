@@ -24,6 +24,8 @@ BALANCE_TIMEOUT_S = 5.0
 
 
 class CoreReports:
+    """Produces the reports that belong to no feature: about this node, its replicas, and the cluster."""
+
     def __init__(self, config: NodeConfig, leading: Leading, scrubber: Scrubber, controller: ControllerClient) -> None:
         self._config, self._scrubber, self._controller = config, scrubber, controller
         self._replicas, self._cluster, self._clock = leading.replicas, leading.cluster, leading.clock
@@ -44,13 +46,18 @@ class CoreReports:
         ]
 
     def _lineage(self, question: Question) -> reports.Lineage | None:
+        """Return a topic's lineage, or None if the topic does not exist or the cluster's level has no lineages."""
         image, name = self._cluster.image, question.resource
         if image.level < DISASTER_RECOVERY or name not in image.topics:
             return None
         return reports.lineage_report(image.topics[name].topic_id, image.lineages.get(name, ()))
 
     def _pushed_lineage(self, question: Question) -> reports.Lineage | None:
-        """A gateway need not have DESCRIBE_CONFIGS on the topic. A later topic of the same name may have another owner."""
+        """Return the lineage of a push subscription's topic, or None if the subscription or that topic is gone.
+
+        A gateway need not have DESCRIBE_CONFIGS on the topic. The topic id must match, because a later topic of the same name may
+        have another owner.
+        """
         if (given := self._cluster.image.subscription_configs.get(question.resource)) is None:
             return None
         lineage = self._lineage(question._replace(resource=given[TOPIC]))
@@ -84,7 +91,7 @@ class CoreReports:
         ]
 
     def _places(self, _question: Question) -> dict[str, NodeLocation]:
-        """Kafka's protocol has a field for the rack only."""
+        """Return the host and rack of each broker. Kafka's protocol has a field for the rack only."""
         return {
             str(node): NodeLocation(host=one.host, rack=one.rack) for node, one in sorted(self._cluster.image.brokers.items())
         }
@@ -101,15 +108,16 @@ class CoreReports:
         }
 
     async def _balance(self, _question: Question) -> Object:
-        """Raises ClusterError if no controller responds."""
+        """Request the report on the cluster's balance from the controller. Raises ClusterError if no controller responds."""
         return asdict(await self._controller.request(DescribeBalance(), timeout_s=BALANCE_TIMEOUT_S))
 
 
 def _first_half(state: Object) -> Object:
+    """Shrink a report that is too large to the first half of its entries."""
     return dict(list(state.items())[: len(state) // 2])
 
 
 def _with_fewer_moves(state: Object) -> Object:
-    """Half of the planned moves. If none is left, half of everything else that grows with the cluster."""
+    """Shrink a balance report by dropping half of its planned moves. If it has none, halve its other lists."""
     names = ("moves",) if state["moves"] else ("moving", "before", "after", "waits_for")
     return state | {name: state[name][: len(state[name]) // 2] for name in names} | {"is_complete": False}

@@ -23,13 +23,17 @@ TEXT_CHARACTERS_MAX = 1_000  # JSON takes up to 12 bytes for each
 
 
 def events(cluster: ClusterView, question: Question) -> dict[str, Any]:
-    """Raises CLUSTER_AUTHORIZATION_FAILED."""
+    """Return a page of the controller's events, from the position in the request on.
+
+    Raises CLUSTER_AUTHORIZATION_FAILED unless the client may describe the cluster.
+    """
     if question.authorizer.refuses(question.client, Operation.DESCRIBE, ResourceType.CLUSTER):
         raise ClusterError(ErrorCode.cluster_authorization_failed, "events need the permission to describe the cluster")
     return _page(cluster.history, int(question.argument or 0))
 
 
 def _page(history: History, position: int) -> dict[str, Any]:
+    """Return as many events from `position` on as fit into a page, and the position at which the next page begins."""
     index, skipped = divmod(position - WITHIN, EVENTS_PER_ENTRY) if position >= WITHIN else (position, 0)
     page = history.page(index)
     events = [_fields(entry, event) for entry, event in page.events]

@@ -1,6 +1,6 @@
 """The commands that prepare or repair the storage of a stopped node: format, rebuild, voters.
 
-Each test with a local cluster waits for `format`, so the packages that only other work needs are imported there.
+Each test with a local cluster waits for `format`, so packages that it does not always need are imported inside functions.
 """
 
 import os
@@ -20,6 +20,7 @@ from .opening import open_storage, refuse
 
 
 def _take_defaults(context: click.Context, _option: click.Parameter, file: str | None) -> None:
+    """Take the defaults of --data-dir, --cluster-id and --node-id from the node's TOML file, if one is given."""
     if file is None:
         return
     from ..config import ConfigError, load_config
@@ -92,6 +93,7 @@ def _format(
     ignore_formatted: bool,
     only_new_cluster: bool,
 ) -> str:
+    """Format the store unless it has an identity, and return the message for the user. Raises StorageRefused."""
     held = read_identity(store)
     if held is None:
         if store.get(RESTORE_KEY) is not None:
@@ -176,6 +178,7 @@ def voters_command(data_dir: str, disks: Sequence[str], dry_run: bool = False, y
 
 
 def _admit(store: KVStore, disks: dict[int, str], *, dry_run: bool, yes: bool) -> None:
+    """Check the new disks of other voters, ask for confirmation on a terminal, and admit them unless `dry_run`."""
     admit_disks(store, disks, dry_run=True)
     action = f"admit the disks of the voters {some_of(sorted(disks))}, and lose all metadata that this voter lacks"
     if dry_run:

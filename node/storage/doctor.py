@@ -49,6 +49,8 @@ ADVICE = {
 
 @dataclass(frozen=True, slots=True)
 class Finding:
+    """An error or note that `quorumlog doctor` reports: where it is, what is wrong, and what to do."""
+
     severity: str
     place: str
     problem: str
@@ -56,7 +58,7 @@ class Finding:
 
 
 class Examination:
-    """Lives for one run of the command."""
+    """One run of `quorumlog doctor`: checks a data directory's identity, free space, journal and partitions."""
 
     def __init__(self, data_dir: str, disk: RealDisk, store: KVStore) -> None:
         self.data_dir = data_dir
@@ -65,7 +67,10 @@ class Examination:
         self.summary: dict[str, Any] = {"data_dir": data_dir}
 
     def run(self, *, quick: bool) -> Iterator[Finding]:
-        """Each finding as soon as it is known. The summary is complete at the end."""
+        """Run all checks, and yield each finding as soon as it is known. `summary` is complete at the end.
+
+        With `quick`, the batches are not read.
+        """
         yield from self._identity()
         yield from self._space()
         if self._disk.has_failed_sync():
@@ -133,6 +138,7 @@ class Examination:
                 yield Finding(severity, directory, problem.text, advice)
 
     def _lost_directories(self) -> Iterator[Finding]:
+        """Yield an error for each partition that has records according to the store, but no directory."""
         parsed = map(parse_directory_name, self._disk.list(LOGS_DIRECTORY))
         there = {(owner[1], owner[0].partition) for owner in parsed if owner is not None}
         for topic_id, partition in sorted(stored_partitions(self._store)):

@@ -12,7 +12,10 @@ from quorumlog.partitions.log.directory import LOGS_DIRECTORY
 
 
 def find_incomplete(paths: Iterable[str]) -> dict[str, str]:
-    """Of these segment files and directories of logs, those that may lack records: why, and what to do."""
+    """Return the segment files and log directories among `paths` that may lack records of the node's journal.
+
+    The value for each path is a message with the cause and the remedy.
+    """
     read, found = cache(_read), {}
     for given in paths:
         path = Path(os.path.abspath(given))
@@ -34,6 +37,7 @@ def find_incomplete(paths: Iterable[str]) -> dict[str, str]:
 
 
 def _read(journal: Path) -> Contents:
+    """Read a journal file. The result is empty if the file is missing, or looks damaged only because a node is writing it."""
     try:
         contents = decode_ring(data := journal.read_bytes())
         is_being_written = contents.damage is not None and journal.read_bytes() != data
@@ -45,6 +49,7 @@ def _read(journal: Path) -> Contents:
 
 
 def _lacks(segment: Path, write: Write) -> bool:
+    """Return whether a segment file lacks the bytes of a write that the journal has."""
     try:
         with segment.open("rb") as file:
             return os.pread(file.fileno(), len(write.data), write.position) != write.data

@@ -24,7 +24,7 @@ DECOMPRESSED_BYTES_MAX = 1 << 30  # of one batch
 
 
 class ReadOnlyFiles:
-    """Implements `Opener` for any path. It creates no file."""
+    """An `Opener` that opens any path read-only, and creates no file."""
 
     def open(self, path: str) -> DiskFile:
         return RealFile(path, path, on_failed_sync=lambda: None, flags=os.O_RDONLY)
@@ -111,7 +111,7 @@ def verify(paths: Sequence[str], output: str) -> None:
 
 
 def _read(path: str) -> Iterator[tuple[Segment, Found | DamagedBatch]]:
-    """Ends the process with a message if there is nothing to read."""
+    """Yield each batch, valid or damaged, of a segment file or log directory. Exit with a message if it cannot be read."""
     files = ReadOnlyFiles()
     try:
         if os.path.isdir(path):
@@ -127,7 +127,7 @@ def _read(path: str) -> Iterator[tuple[Segment, Found | DamagedBatch]]:
 
 
 def _add_records(fields: dict[str, Any], segment: Segment, found: Found) -> bool:
-    """False if the records cannot be read, although the CRC is right."""
+    """Add a batch's records to `fields`. If they cannot be decoded despite a valid CRC, add the error and return False."""
     fields["records"] = shown = []
     try:
         batch = segment.read(found.position, found.header.size)
@@ -140,6 +140,7 @@ def _add_records(fields: dict[str, Any], segment: Segment, found: Found) -> bool
 
 
 def _verified(path: str) -> dict[str, Any]:
+    """Check all batches of a segment file or log directory, and return their counts, offsets and errors."""
     result: dict[str, Any] = {"path": path, "files": 0, "batches": 0, "bytes": 0, "first_offset": None, "next_offset": None}
     errors, file, missing = [], "", 0
     for segment, found in _read(path):

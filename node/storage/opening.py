@@ -17,13 +17,16 @@ EXIT_REFUSED = 1
 
 @contextmanager
 def open_storage(data_dir: str, *, create: bool = False) -> Iterator[tuple[RealDisk, RocksStore]]:
-    """Both, for this process alone; closed at the end. Raises StorageError if there is no such directory, or it is in use."""
+    """Open a data directory and its RocksDB store exclusively, yield both, and close them after the block.
+
+    Raises StorageError if the directory is in use, or is missing without `create`.
+    """
     store_path = os.path.join(data_dir, STORE_DIRECTORY)
     with closing(RealDisk(data_dir, create=create)) as disk, closing(RocksStore(store_path)) as store:
         yield disk, store
 
 
 def refuse(message: str) -> NoReturn:
-    """End a command of the node program."""
+    """Print an error message, and exit the command with status 1."""
     click.echo(f"error: {message}", err=True)
     sys.exit(EXIT_REFUSED)

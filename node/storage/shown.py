@@ -19,6 +19,7 @@ EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 
 
 def batch_fields(path: str, found: Found) -> dict[str, Any]:
+    """Return the position and header fields of a batch in the segment file `path`, for output."""
     header = found.header
     compression = header.compression
     fields = {
@@ -84,7 +85,10 @@ def record_line(fields: Mapping[str, Any]) -> str:
 
 
 def escaped(data: bytes | None) -> str | None:
-    """Text as it is. Other bytes, control characters and backslashes as in a Python string: no terminal obeys them."""
+    """Decode bytes as UTF-8 for display, with Python escapes for invalid bytes, unprintable characters and backslashes.
+
+    The result cannot control a terminal.
+    """
     if data is None:
         return None
     text = data.replace(b"\\", b"\\\\").decode("utf-8", "backslashreplace")
@@ -105,7 +109,7 @@ def time_text(timestamp_ms: int) -> str:
 
 
 def print_data(output: str, fields: object) -> None:
-    """A line of JSON, or a document of YAML. Only ASCII: no terminal obeys it."""
+    """Print `fields` as a line of JSON or as a YAML document. The output is ASCII only, so it cannot control a terminal."""
     line = json.dumps(fields)
     if output == "json":
         click.echo(line)

@@ -25,20 +25,20 @@ class Unreadable(Exception):
 
 
 class StrayRecords:
-    """The records of one directory under `stray/`. Lives for one run of a command.
+    """A reader of the committed records in one log directory under `stray/`. A command creates it for one run.
 
     Records of aborted transactions, and of those that were open at the end of the log, are left out.
     """
 
     def __init__(self, directory: Path) -> None:
-        """Raises Unreadable."""
+        """Scan the log for its transaction markers, and count its committed records. Raises Unreadable."""
         owner = parse_directory_name(directory.name)
         if owner is None:
             raise Unreadable(f"{directory} is not the directory of a partition: <topic>-<partition>-<topic id>")
         (self.topic, self.partition), self.topic_id = owner
         self.count = 0
-        self.largest = 0  # bytes of a key and its value
-        self.incomplete: str | None = None  # the last batch, if it was not written completely
+        self.largest = 0  # the greatest size of a record's key and value together, in bytes
+        self.incomplete: str | None = None  # why the last batch is not valid, if it was not written completely
         self._directory = directory
         self._ends: dict[int, list[tuple[int, bool]]] = {}  # by producer id: offsets of markers, and whether they commit
         try:
@@ -50,7 +50,7 @@ class StrayRecords:
             raise Unreadable(f"{directory}: {error}") from error
 
     def batches(self) -> Iterator[list[Record]]:
-        """The records of each batch, in the order of their offsets."""
+        """Yield the records of each committed batch, in the order of their offsets."""
         for segment, found in self._read():
             if isinstance(found, DamagedBatch):
                 return  # the incomplete end
@@ -65,7 +65,7 @@ class StrayRecords:
         return read_files([segment_file(ReadOnlyFiles(), f"{self._directory}/{name}") for name in names])
 
     def _read_ends(self) -> None:
-        """Raises Unreadable if a batch is not valid that is not the last one."""
+        """Collect the transaction markers of each producer. Raises Unreadable if a batch other than the last one is invalid."""
         for segment, found in self._read():
             if self.incomplete is not None:
                 raise Unreadable(f"the log is damaged: {self.incomplete}")
@@ -78,7 +78,10 @@ class StrayRecords:
                     self._ends.setdefault(found.header.producer_id, []).append(end)
 
     def _is_committed(self, header: BatchHeader) -> bool:
-        """The next marker of the same producer decides. Compaction keeps markers as long as their transactions have records."""
+        """Return whether a batch is outside any transaction, or the next marker of its producer is a commit.
+
+        Compaction keeps markers as long as their transactions have records.
+        """
         if not header.is_transactional:
             return True
         ends = self._ends.get(header.producer_id, [])

@@ -26,7 +26,7 @@ class Stray:
 
 
 def find_strays(data_dir: Path) -> Iterator[Stray]:
-    """By directory name. Raises OSError if there is no data directory, or it cannot be read."""
+    """Yield the stray logs of a data directory, sorted by name. Raises OSError if the directory is missing or unreadable."""
     os.listdir(data_dir)
     place, reasons = data_dir / STRAYS_DIRECTORY, {}
     with suppress(FileNotFoundError):

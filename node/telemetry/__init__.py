@@ -1,4 +1,4 @@
-"""What a node says about itself: log lines, metrics and traces.
+"""The telemetry of a node: log lines, metrics and traces.
 
-Change here: a metric: its name, meaning, source.
+Change here: the name, meaning or source of a metric.
 """

@@ -22,17 +22,17 @@ logger = logging.getLogger(__name__)
 
 QUEUE_BYTES_MAX = 16 << 20
 UNPACKED_BYTES_MAX = 4 << 20  # what a collector accepts by default
-RESOURCES_MAX = 16  # of one push. A client sends one; each gets the names of the client, which can be much longer than itself.
+RESOURCES_MAX = 16  # of one push. A client sends one; each gets the client's labels, which can be much larger than the resource.
 LINE_INTERVAL_S = 60.0
 SERVICE = "service.name"
 
 
 class Refused(Exception):
-    """The push is not what a client sends."""
+    """A client's push of metrics has more resources than are allowed."""
 
 
 class ClientMetricsExport:
-    """Owned by the node's process, as is the worker."""
+    """Queues the metrics that clients push, and forwards them to the collector. The node's process owns it and its worker."""
 
     def __init__(self, endpoint: str, worker: Worker, *, cluster_id: str) -> None:
         self._collector = Collector(endpoint, os.environ)
@@ -44,7 +44,7 @@ class ClientMetricsExport:
         self._logged_at = float("-inf")
 
     def take(self, push: Push) -> bool:
-        """False if too many wait for the collector."""
+        """Queue a client's metrics for the collector. Return False, and drop them, if the queue is full."""
         if self._queued_bytes + len(push.metrics) > QUEUE_BYTES_MAX:
             return False
         self._queue.append(push)
@@ -53,6 +53,7 @@ class ClientMetricsExport:
         return True
 
     async def run(self) -> None:
+        """Forward the queued pushes one by one, until the task is cancelled. A push that fails is dropped."""
         while True:
             await self._wake.wait()
             self._wake.clear()
@@ -68,7 +69,7 @@ class ClientMetricsExport:
         self._collector.close()
 
     def _log_dropped(self, push: Push, error: Exception) -> None:
-        """One line a minute: a client can push what it likes, and under many names."""
+        """Log that a push was dropped, at most once a minute: clients can push anything, under many names."""
         now = asyncio.get_running_loop().time()
         if now - self._logged_at < LINE_INTERVAL_S:
             return
@@ -79,7 +80,10 @@ class ClientMetricsExport:
         )
 
     def _send(self, push: Push) -> None:
-        """On the worker. Raises BatchError, DecodeError or Refused for what no client should send."""
+        """Decode a push, add the labels of its client and of the cluster, and send it to the collector.
+
+        Runs on the worker. Raises BatchError, DecodeError or Refused for an invalid push.
+        """
         data = decompress(push.compression, push.metrics, bytes_max=UNPACKED_BYTES_MAX)
         request = ExportMetricsServiceRequest.FromString(bytes(data))  # the same fields as the MetricsData that clients send
         if len(request.resource_metrics) > RESOURCES_MAX:

@@ -1,4 +1,4 @@
-"""A connection to the collector for OTLP requests that exist already. The SDK's exporter takes only the SDK's own data.
+"""Sends ready-made OTLP requests to the collector. The SDK's exporter accepts only the SDK's own data.
 
 It follows the standard variables OTEL_EXPORTER_OTLP_*, as the exporter does.
 """
@@ -19,7 +19,7 @@ COMPRESSIONS = {"gzip": grpc.Compression.Gzip, "deflate": grpc.Compression.Defla
 
 
 class Collector:
-    """Its creator closes it."""
+    """A gRPC connection for sending metrics to an OpenTelemetry collector. Its creator closes it."""
 
     def __init__(self, endpoint: str, environment: Mapping[str, str]) -> None:
         def setting(name: str) -> str:
@@ -43,7 +43,7 @@ class Collector:
             self._timeout_s = float(setting("TIMEOUT"))
 
     def export(self, request: ExportMetricsServiceRequest) -> None:
-        """Blocking. Raises grpc.RpcError."""
+        """Send metrics to the collector, and block until it responds or the timeout ends. Raises grpc.RpcError."""
         self._export(request, metadata=self._headers, timeout=self._timeout_s, wait_for_ready=True)
 
     def close(self) -> None:

@@ -26,14 +26,14 @@ def set_up_logging(config: NodeConfig) -> None:
 
 
 def name_epochs(epoch_of: Callable[[TopicPartition], LeaderEpoch | None]) -> None:
-    """Add the leader epoch of a partition to JSON lines about it. `epoch_of` is called on any thread."""
+    """Make JSON log lines about a partition include its leader epoch. `epoch_of` may be called on any thread."""
     for handler in logging.getLogger().handlers:
         if isinstance(handler.formatter, JsonFormatter):
             handler.formatter.epoch_of = epoch_of
 
 
 class TextFormatter(logging.Formatter):
-    """One line for each message. Names that clients have chosen cannot forge lines, nor control the terminal."""
+    """A log formatter that escapes unprintable characters, so that clients' names cannot forge lines or control a terminal."""
 
     def formatMessage(self, record: logging.LogRecord) -> str:  # noqa: N802 - the name of the standard library
         line = super().formatMessage(record)
@@ -43,7 +43,7 @@ class TextFormatter(logging.Formatter):
 
 
 class JsonFormatter(logging.Formatter):
-    """One object a line.
+    """A log formatter that writes each message as one line of JSON.
 
     `topic`, `partition` and `epoch` are there if the line is about one partition, `trace_id` if it is about a traced request.
     """
@@ -76,6 +76,6 @@ class JsonFormatter(logging.Formatter):
 
 
 def _partition_of(record: logging.LogRecord) -> TopicPartition | None:
-    """The first thing that the line names, if that is a partition: callers hand it over as it is."""
+    """Return the first argument of a log message if it is a `TopicPartition`, and otherwise None."""
     first = record.args[0] if isinstance(record.args, tuple) and record.args else None
     return first if isinstance(first, TopicPartition) else None

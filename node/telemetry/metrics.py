@@ -26,13 +26,18 @@ class Buckets(NamedTuple):
 
 
 class Reading(NamedTuple):
+    """The current values of all series of one metric: `numbers` for a gauge or counter, otherwise `histograms`."""
+
     metric: Metric
     numbers: list[Observation]
     histograms: list[Buckets]
 
 
 def read_metrics(observed: Mapping[str, Observe], durations: Mapping[str, ObserveDurations]) -> Iterator[Reading]:
-    """Callable on any thread. A metric that cannot be read is missing, and the log says why: the others are still wanted."""
+    """Call all observers, and yield the current values of each metric. Safe to call from any thread.
+
+    A metric whose observer fails is logged and skipped, so that the others are still reported.
+    """
     for name in (*observed, *durations):
         try:
             numbers = list(observed[name]()) if name in observed else []
@@ -45,7 +50,7 @@ def read_metrics(observed: Mapping[str, Observe], durations: Mapping[str, Observ
 
 
 def attributes_of(config: NodeConfig) -> dict[str, str]:
-    """What names this node in metrics and traces."""
+    """Return the OpenTelemetry resource attributes that identify this node in metrics and traces."""
     return {
         "service.name": PREFIX,
         "service.namespace": config.cluster_id,

@@ -46,13 +46,13 @@ class Sources(Value, frozen=True):
     is_controller: Callable[[], bool]
     features: Iterable[Feature]
     schema_answers: Mapping[int, int]
-    """How many answers the registry gave to clients here, by the status of HTTP."""
+    """The number of responses that this node's schema registry has sent, by HTTP status."""
     expiries: Callable[[], Mapping[str, float]]
     """The Unix time at which each certificate expires, by its use."""
 
 
 def observers(sources: Sources) -> dict[str, Observe]:
-    """Gauges and counters."""
+    """Return the observers of all gauges and counters, by the name of the metric."""
     services, answers = sources.services, sources.schema_answers
     return {
         **_of_clients(services, sources.dispatcher, sources.clients),
@@ -71,7 +71,7 @@ def observers(sources: Sources) -> dict[str, Observe]:
 
 
 def observers_of_durations(sources: Sources) -> dict[str, ObserveDurations]:
-    """Histograms."""
+    """Return the observers of all histograms, by the name of the metric."""
     times = sources.clients.times
 
     def by_phase() -> Iterator[Labelled]:
@@ -91,6 +91,8 @@ def _of_clients(services: Services, dispatcher: Dispatcher, clients: Clients) ->
     traffic, results = services.writes.traffic, services.authenticator.results
 
     def known(counts: Mapping[str, int]) -> Callable[[], Mapping[str, int]]:
+        """Return a function that drops the counts of deleted topics, and then returns `counts`."""
+
         def read() -> Mapping[str, int]:
             traffic.forget(services.image.topic)
             return counts
@@ -123,7 +125,7 @@ def _of_partitions(services: Services, decisions: Decisions) -> dict[str, Observ
         return (partition for partition in list(replicas.by_id.values()) if partition.role is Role.LEADER)
 
     def under_replicated() -> int:
-        """Replicas that a reassignment is adding do not count as missing."""
+        """Count the led partitions that have replicas out of sync, ignoring those that a reassignment is adding."""
         states = (services.image.partition(*partition.tp) for partition in led())
         return sum(len(state.isr) < len(state.original) for state in states if state is not None)
 
@@ -150,7 +152,7 @@ def _of_partitions(services: Services, decisions: Decisions) -> dict[str, Observ
 
 
 class Leaderships:
-    """Counts partitions over the whole image. It counts again only if a topic has changed."""
+    """Cached counts of the cluster's partitions that have no leader, or are not led by their preferred replica."""
 
     def __init__(self) -> None:
         self._topics: object = None
@@ -158,6 +160,7 @@ class Leaderships:
         self.not_preferred = 0
 
     def count(self, image: Image) -> "Leaderships":
+        """Update the counts if the image's topics have changed, and return this object."""
         if image.topics is not self._topics:
             states = [state for topic in image.topics.values() for state in topic.partitions.values()]
             self.offline = sum(state.leader == NO_LEADER for state in states)
@@ -177,7 +180,7 @@ def _of_cluster(services: Services, is_controller: Callable[[], bool]) -> dict[s
         return {"active": len(services.image.brokers) - fenced, "fenced": fenced}
 
     def term() -> Iterable[Observation]:
-        """Nothing before the node knows it: a rise from 0 would count as many elections."""
+        """Observe a voter's Raft term. An unknown term is left out, because a rise from 0 would look like many elections."""
         return [Observation(int(services.cluster.term))] if services.cluster.term and services.quorum.is_voter else []
 
     return {
@@ -193,7 +196,10 @@ def _of_cluster(services: Services, is_controller: Callable[[], bool]) -> dict[s
 
 
 def _subscription_states(services: Services, is_controller: Callable[[], bool]) -> Observe:
-    """With an authorizer of its own: other threads read the metrics, and must not write to the cache of the node's."""
+    """Return the observer of the state of each push subscription, which reports only on the active controller.
+
+    It has an authorizer of its own, because the threads that read metrics must not write to the cache of the node's authorizer.
+    """
     authorizer, lock = Authorizer(lambda: services.image, services.authorizer.policy), threading.Lock()
 
     def observe(name: str, given: Mapping[str, str]) -> Observation:
@@ -242,7 +248,7 @@ def _of_tenant_rates(services: Services) -> dict[str, Observe]:
 
 
 def _of_dedup(services: Services) -> dict[str, Observe]:
-    """For topics with deduplication, by partition: a sum over a topic's partitions would fall when one of them moves away."""
+    """Return the observers of deduplication. They report by partition, because a topic's sum would fall when one moves away."""
 
     def of_each(count: Callable[[Dedup], int]) -> Observe:
         return lambda: [

@@ -49,7 +49,7 @@ LIBRARY = ("opentelemetry.exporter.otlp.proto.grpc.exporter", "opentelemetry.sdk
 
 
 class Seldom(logging.Filter):
-    """Passes each kind of line once in ten minutes: the libraries repeat a failure with every attempt."""
+    """A log filter that passes each kind of message once in ten minutes, because the libraries log every failed attempt."""
 
     def __init__(self, now: Callable[[], float] = time.monotonic) -> None:
         super().__init__()
@@ -71,10 +71,13 @@ for _name in LIBRARY:
 
 
 class MetricsExport:
-    """Owned by the node's process, as is the worker: the exporter blocks while it waits for the collector."""
+    """Sends the node's metrics to an OpenTelemetry collector periodically.
+
+    The node's process owns it and its worker, on which the exporter blocks while it waits for the collector.
+    """
 
     def __init__(self, endpoint: str, read: Callable[[], MetricsData | None], worker: Worker, *, interval_s: float) -> None:
-        """`read` collects the metrics, on the worker."""
+        """Create the exporter. `read` collects the metrics, and is called on the worker."""
         self._endpoint = endpoint
         self._exporter = OTLPMetricExporter(endpoint=endpoint, max_export_batch_size=POINTS_PER_MESSAGE)
         self._read = read
@@ -83,13 +86,17 @@ class MetricsExport:
         self._fails = False
 
     async def run(self, measure: Callable[[], Awaitable[None]]) -> None:
+        """Call `measure` and then send the metrics, once in each interval, until the task is cancelled."""
         while True:
             await sleep(self._interval_s)
             await measure()
             await self.send()
 
     async def send(self) -> None:
-        """Send the present values. After a failure, the next values replace the lost ones. Its reason is logged once."""
+        """Send the current values to the collector.
+
+        A failure is logged, and not retried: the next values replace the lost ones.
+        """
         try:
             result = await self._worker.run(self._collect_and_send)
         except Exception:  # whatever a collector answers, the node goes on
@@ -107,7 +114,7 @@ class MetricsExport:
         return MetricExportResult.SUCCESS if data is None else self._exporter.export(data)
 
     async def close(self) -> None:
-        """Send the last values, if the collector answers."""
+        """Send the last values, waiting at most CLOSE_S for the collector, and shut the exporter down."""
         with suppress(TimeoutError):
             async with asyncio.timeout(CLOSE_S):
                 await self.send()
@@ -115,7 +122,7 @@ class MetricsExport:
 
 
 def metrics_data(readings: Iterable[Reading], resource: Resource, started_ns: int) -> MetricsData:
-    """`started_ns` is the Unix time since which the counters count."""
+    """Convert readings to the SDK's `MetricsData` for export. `started_ns` is the Unix time at which the counters started."""
     now_ns = time.time_ns()
     metrics = [
         Metric(f"{PREFIX}.{one.metric.name}", one.metric.meaning, one.metric.unit, _points(one, started_ns, now_ns))
@@ -137,7 +144,10 @@ def _points(reading: Reading, started_ns: int, now_ns: int) -> Gauge | Sum | His
 
 
 def span_provider(endpoint: str, resource: Resource) -> TracerProvider:
-    """Its spans are sent from a thread, which drops them if there are too many. The node chooses what it traces."""
+    """Return a tracer provider that exports all its spans to the collector. The node itself chooses what to trace.
+
+    A thread sends the spans, and drops them if there are too many.
+    """
     provider = TracerProvider(resource=resource, sampler=ALWAYS_ON, shutdown_on_exit=False)
     provider.add_span_processor(BatchSpanProcessor(OTLPSpanExporter(endpoint=endpoint)))
     return provider

@@ -23,7 +23,7 @@ SECTION = """
 
 
 def render() -> str:
-    """The whole page, in Markdown."""
+    """Return the metrics reference page, in Markdown."""
     return HEAD + "".join(SECTION.format(name=name) + "".join(map(_row, metrics)) for name, metrics in SECTIONS.items())
 
 

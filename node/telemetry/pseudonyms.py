@@ -15,10 +15,11 @@ from quorumlog.metadata.machine import pseudonym_key_of
 from ..measures.metrics import Observation
 from .metrics import Reading
 
-NAMING = frozenset({"tenant", "topic", "group"})  # labels
+NAMING = frozenset({"tenant", "topic", "group"})  # the labels whose values may be hidden
 
 
 def with_pseudonyms(readings: Iterable[Reading], image: Image) -> Iterator[Reading]:
+    """Yield the readings with the names of tenants, and of their topics and groups, replaced by keyed hashes."""
     tenants = tenants_of(image)
     if not tenants.by_name or image.level < PSEUDONYMS:
         yield from readings

@@ -14,13 +14,13 @@ NOT_IN_NAMES = re.compile(r"^[^a-zA-Z_]|[^a-zA-Z0-9_]+")
 
 
 class Scraped(Collector):
-    """Translates what `read` returns at each scrape."""
+    """A Prometheus collector that calls `read` at each scrape, and converts the readings to metric families."""
 
     def __init__(self, read: Callable[[], Iterable[Reading]], target: Mapping[str, object]) -> None:
         self._read, self._target = read, target
 
     def describe(self) -> list[Family]:
-        """Without this method, the registry would read all metrics when it gets the collector."""
+        """Return no descriptions. Without this method, the registry would read all metrics when the collector is registered."""
         return []
 
     def collect(self) -> Iterator[Family]:

@@ -1,4 +1,4 @@
-"""Everything that a node says about itself, except for its log: assembled, started and stopped."""
+"""Assembles, starts and stops the metrics and traces of a node."""
 
 import asyncio
 import logging
@@ -32,10 +32,16 @@ logger = logging.getLogger(__name__)
 
 
 class Telemetry:
-    """Owned by the node's process, which has only one, because Prometheus keeps one registry."""
+    """A node's metrics page for Prometheus, and its exports of metrics and traces to an OpenTelemetry collector.
+
+    The node's process owns it. A process has only one, because the Prometheus library keeps one registry.
+    """
 
     def __init__(self, sources: Sources) -> None:
-        """Raises ConfigError if traces have no destination."""
+        """Register the node's metrics, and create the exporters if a collector is set.
+
+        Raises ConfigError for traces without one.
+        """
         self._sources = sources
         self._renderer = ThreadWorker("metrics")
         self._page = Shared(self._make_page)
@@ -56,7 +62,7 @@ class Telemetry:
             self._send_to(endpoint, config)
 
     def _send_to(self, endpoint: str, config: NodeConfig) -> None:
-        """Only a node with a collector loads the exporters, and it does so during its start."""
+        """Create the exporters for a collector. They are imported here, so that a node without a collector never loads them."""
         from .client_metrics import ClientMetricsExport
         from .otlp import MetricsExport, metrics_data, span_provider
         from .traces import Traces
@@ -76,7 +82,7 @@ class Telemetry:
             )
 
     def start(self, tasks: Tasks) -> None:
-        """Before the first request."""
+        """Start the starvation monitor, the exports and the tracing. Call it before the first request."""
         replicas = self._sources.services.replicas
         name_epochs(lambda tp: replicas.partitions[tp].leader_epoch if tp in replicas.partitions else None)
         tasks.spawn(self._sources.starvation.watch(), "starvation")
@@ -89,7 +95,7 @@ class Telemetry:
             self._traces.start(self._sources.dispatcher)
 
     async def render(self) -> bytes:
-        """The metrics in Prometheus' text format. With 4,000 partitions, this takes half a second."""
+        """Return the metrics in Prometheus' text format. With 4,000 partitions, this takes half a second."""
         return await self._page.get()
 
     async def _make_page(self) -> bytes:
@@ -104,7 +110,7 @@ class Telemetry:
                 logger.exception("the metrics of %r cannot be measured", feature.TITLE)
 
     async def close(self) -> None:
-        """After the tasks."""
+        """Send the last metrics and traces, and unregister from Prometheus. Call it after the node's tasks have ended."""
         closing = [self._export.close()] if self._export is not None else []
         if self._traces is not None:
             closing.append(self._traces.close(self._worker))
@@ -116,7 +122,7 @@ class Telemetry:
 
 
 class Shared:
-    """Makes a page for all that wait for it. Scrapes that come faster than pages are made would otherwise pile up."""
+    """Builds one metrics page for all scrapes that wait for it. Scrapes would otherwise pile up if pages are slow to build."""
 
     def __init__(self, make: Callable[[], Awaitable[bytes]]) -> None:
         self._make = make
@@ -126,7 +132,7 @@ class Shared:
         self._page = b""
 
     async def get(self) -> bytes:
-        """A page that was begun after this call."""
+        """Return a page whose build began after this call. Callers that wait together share it."""
         before = self._begun
         async with self._lock:
             if self._made <= before:
@@ -137,14 +143,17 @@ class Shared:
 
 
 def _resource_of(config: NodeConfig) -> "Resource":
-    """With the attributes of OTEL_RESOURCE_ATTRIBUTES. Only a node that is configured for the SDK loads it."""
+    """Return this node's OpenTelemetry resource, including the attributes of OTEL_RESOURCE_ATTRIBUTES.
+
+    The SDK is imported here, so that only a node that is configured for it loads it.
+    """
     from opentelemetry.sdk.resources import Resource
 
     return Resource.create(attributes_of(config))
 
 
 def collector_of(config: NodeConfig, environment: Mapping[str, str]) -> str:
-    """The URL of the collector; empty if there is none. Raises ConfigError if traces have no destination."""
+    """Return the URL of the OpenTelemetry collector; empty if there is none. Raises ConfigError if traces need one."""
     endpoint = config.otlp_endpoint or environment.get("OTEL_EXPORTER_OTLP_ENDPOINT", "")
     if config.trace_one_in and not endpoint:
         raise ConfigError(f"trace_one_in is {config.trace_one_in}; traces need otlp_endpoint, the collector that receives them")

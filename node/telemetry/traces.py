@@ -51,15 +51,18 @@ TRACEPARENT = re.compile(rb"traceparent\x6e00-([0-9a-f]{32})-([0-9a-f]{16})-([0-
 
 @dataclass(slots=True, eq=False)
 class Followed:
-    """A batch that is not committed yet."""
+    """The open spans of a traced batch that is not committed yet."""
 
     end_offset: Offset
-    syncs: dict[NodeId, Span]  # by node, of those that have not synced it
+    syncs: dict[NodeId, Span]  # of the in-sync replicas that have not synced the batch yet
     commit: Span
 
 
 class Traces(Listener):
-    """Owned by the node's process, as are the provider of spans and the worker."""
+    """Traces one in `one_in` produce requests, with spans for the syncs and the commit of each batch.
+
+    The node's process owns it, the provider of spans and the worker.
+    """
 
     def __init__(self, provider: TracerProvider, effects: Effects, clock: Clock, *, node_id: NodeId, one_in: int) -> None:
         self._provider = provider
@@ -73,12 +76,12 @@ class Traces(Listener):
         self._followed_count = 0  # batches in _followed
 
     def start(self, dispatcher: Dispatcher) -> None:
-        """Before the first request."""
+        """Wrap the produce handler, and subscribe to appends and acknowledgments. Call it before the first request."""
         dispatcher.surround(PRODUCE, self.traced)
         self._effects.subscribe(self)
 
     async def close(self, worker: Worker) -> None:
-        """Send what is left, if the collector answers."""
+        """Send the remaining spans and shut the provider down, waiting at most CLOSE_S for the collector."""
         with suppress(TimeoutError):
             async with asyncio.timeout(CLOSE_S):
                 await worker.run(self._provider.shutdown)
@@ -86,6 +89,8 @@ class Traces(Listener):
     # --- the request
 
     def traced(self, api: AnyApi) -> AnyApi:
+        """Return the API with a handler that traces one in `one_in` requests."""
+
         def handle(services: Services, call: Call[Any]) -> Any:
             self._count += 1
             return api.handle(services, call) if self._count % self._one_in else self._handle(api, services, call)
@@ -124,6 +129,7 @@ class Traces(Listener):
             self._follow(partition, batch, request)
 
     def _follow(self, partition: Partition, batch: Appended, request: Span) -> None:
+        """Start the sync and commit spans of an appended batch, and register the callbacks that end them."""
         tp, now_ns, end_offset = partition.tp, time.time_ns(), batch.last_offset + 1
         context, links = set_span_in_context(request), list(links_in(batch.buffers))
         about: dict[str, str | int] = {
@@ -155,13 +161,13 @@ class Traces(Listener):
                 _end(followed, follower)
 
     def _on_end(self, partition: Partition, followed: Followed, error: BaseException | None) -> None:
-        """The batch is committed, or its leader will not learn whether it is."""
+        """End all spans of a batch, because it is committed, or because its leader will not learn whether it is (`error`)."""
         batches = self._followed[partition]
         del batches[followed]
         self._followed_count -= 1
         if not batches:
             del self._followed[partition]
-        syncs, followed.syncs = followed.syncs, {}  # none stays: a sync that ends later must not end its span again
+        syncs, followed.syncs = followed.syncs, {}  # emptied, so that a later sync does not end its span again
         for span in syncs.values():
             span.set_status(Status(StatusCode.ERROR, str(error or "the replica has left the ISR")))
             span.end()
@@ -177,7 +183,7 @@ def _end(followed: Followed, node: NodeId) -> None:
 
 
 def links_in(buffers: Iterable[Buffer]) -> Iterable[Link]:
-    """The different trace contexts in the headers of an uncompressed batch."""
+    """Yield a span link for each distinct W3C trace context in the record headers of an uncompressed batch."""
     found: dict[tuple[bytes, ...], None] = {}
     for buffer in buffers:
         for match in TRACEPARENT.finditer(buffer):
