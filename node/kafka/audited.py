@@ -1,4 +1,4 @@
-"""Writes requests that change something for others to the audit log."""
+"""Writes administrative requests, and their results, to the audit log."""
 
 from collections.abc import Awaitable
 from dataclasses import replace
@@ -10,11 +10,12 @@ from .services import Services
 
 
 def audited(table: dict[int, AnyApi], audit: Audit) -> dict[int, AnyApi]:
-    """The table of APIs, in which those that change something write to the audit log."""
+    """Return a copy of the API table in which the handlers of administrative changes also write to the audit log."""
     return {key: _audited(api, audit) if api.audited and audit.is_on else api for key, api in table.items()}
 
 
 def _audited(api: AnyApi, audit: Audit) -> AnyApi:
+    """Return the API with a handler that writes each change and its result to the audit log."""
     is_change = api.audited if callable(api.audited) else None
 
     def write(call: Call[Any], body: Any) -> None:

@@ -34,12 +34,17 @@ SECRET_BYTES = 32
 
 
 class Accepted(NamedTuple):
+    """The result of one successful SASL step: the reply for the client, and the lifetime of its session."""
+
     reply: bytes
-    lifetime_ms: int  # of the session; 0: it has no end, or the exchange goes on
+    lifetime_ms: int  # 0 if the session never expires, or if the exchange is not complete yet
 
 
 class Authenticator:
-    """Owned by the node, which also closes the worker: verifying a password takes milliseconds."""
+    """Authenticates the clients of a node with SASL, and counts successes and failures.
+
+    Passwords are verified in a worker thread, because each takes milliseconds. The node owns this object and closes the worker.
+    """
 
     def __init__(
         self,
@@ -65,16 +70,20 @@ class Authenticator:
         self._token_secret = config.delegation_token_secret
         self._example: tuple[Map[tuple[str, ScramMechanism], ScramCredential], ScramCredential] = Map(), NO_CREDENTIAL
         self._verified: dict[bytes, ScramCredential] = {}
-        self._turns: WeakValueDictionary[str, asyncio.Lock] = WeakValueDictionary()
+        self._turns: WeakValueDictionary[str, asyncio.Lock] = WeakValueDictionary()  # by client address
 
     def begin(self, session: SaslSession, mechanism: str, *, is_bare: bool) -> None:
-        """Raises UNSUPPORTED_SASL_MECHANISM."""
+        """Start a SASL exchange with `mechanism` in the client's session.
+
+        `is_bare` means that its messages have no Kafka header (SaslHandshake v0). Raises UNSUPPORTED_SASL_MECHANISM.
+        """
         if mechanism not in self.mechanisms:
             known = ", ".join(self.mechanisms)
             raise ClusterError(ErrorCode.unsupported_sasl_mechanism, f"the mechanism {mechanism!r}; enabled are {known}")
         session.begin(mechanism, self._exchange(mechanism), is_bare=is_bare)
 
     def _exchange(self, mechanism: str) -> Exchange:
+        """Create the server's side of a SASL exchange, with the current credentials or provider keys."""
         if mechanism == OAUTHBEARER:
             assert self._provider_keys is not None, "the node has made them for this mechanism"
             return self._provider_keys.exchange(self.clock.wall_ms())
@@ -87,12 +96,18 @@ class Authenticator:
         return password_exchange(mechanism, accounts, nonce=secrets.token_urlsafe(SECRET_BYTES))
 
     def _secret(self, image: Image) -> bytes:
-        """What all nodes know, and clients do not: who may see storage ids may see the names of users, too."""
+        """Derive a secret that is the same on all nodes, from the delegation token secret or else from a storage id.
+
+        A storage id is secret enough: a client that may see it may also see the names of users.
+        """
         storage_id = image.brokers[min(image.brokers)].storage_id if image.brokers else ""
         return sha512((self._token_secret or f"{storage_id}").encode()).digest()
 
     async def authenticate(self, client: Client, message: bytes) -> Accepted:
-        """One message of an exchange that is under way. Raises AuthenticationFailed, after which the connection must end."""
+        """Process the client's next SASL message, and set its principal if that completes the exchange.
+
+        Raises AuthenticationFailed after the configured delay. The connection must then be closed.
+        """
         session = client.sasl
         assert session is not None, client
         try:
@@ -111,25 +126,32 @@ class Authenticator:
         return Accepted(step.reply, lifetime_ms)
 
     async def authenticate_password(self, client: Client, user: str, password: str) -> None:
-        """As with PLAIN, for a client that sends both with each request, over HTTP. Raises AuthenticationFailed."""
+        """Verify the user name and password of an HTTP client, as PLAIN does, and set its principal.
+
+        Raises AuthenticationFailed.
+        """
         client.sasl = SaslSession()
         client.sasl.begin(PLAIN, self._exchange(PLAIN), is_bare=False)
         await self.authenticate(client, f"\0{user}\0{password}".encode())
 
     async def authenticate_token(self, client: Client, token: str) -> None:
-        """As with OAUTHBEARER, which the node must offer, for a client of the HTTP port. Raises AuthenticationFailed."""
+        """Verify the bearer token of an HTTP client, and set its principal.
+
+        The node must offer OAUTHBEARER. Raises AuthenticationFailed.
+        """
         client.sasl = SaslSession()
         self.begin(client.sasl, OAUTHBEARER, is_bare=False)
         await self.authenticate(client, f"n,,\x01auth=Bearer {token}\x01\x01".encode())
 
     def is_in_force(self, authenticated: Authenticated) -> bool:
-        """Whether the credential still exists. A user can be deleted, and a delegation token can end before it expires."""
+        """Return whether the credential or delegation token with which a client authenticated still exists."""
         access, mechanism = self._image().access, authenticated.mechanism
         if authenticated.token_id is not None:
             return authenticated.token_id in access.tokens
         return mechanism is None or (authenticated.principal.name, mechanism) in access.credentials
 
     async def _step_with_fresh_keys(self, host: str, session: SaslSession, message: bytes) -> Step:
+        """Run one SASL step. If a token has an unknown signing key, reload the provider's keys and try once more."""
         try:
             return await self._step(host, session, message)
         except UnknownKey as error:
@@ -141,16 +163,19 @@ class Authenticator:
             return await self._step(host, session, message)
 
     def report(self, client: Client, mechanism: str, user: str, error: str | None) -> None:
-        """Count a result, also one of another kind of authentication. `error` is the reason of a failure."""
+        """Count one authentication attempt (SASL or TLS), and pass it to `on_result`. `error` is the reason of a failure."""
         self.results[mechanism, error is None] += 1
         self._on_result(client, mechanism, user, error)
 
     async def _step(self, host: str, session: SaslSession, message: bytes) -> Step:
-        """One at a time for each address: many attempts from one must not keep the clients of others waiting."""
+        """Run one SASL step in the worker thread, one at a time for each client address.
+
+        Many attempts from one address therefore cannot keep the clients at other addresses waiting.
+        """
         if len(message) > MESSAGE_BYTES_MAX:
             raise AuthenticationFailed(f"a message of {len(message)} bytes; allowed are {MESSAGE_BYTES_MAX}")
         turn = self._turns.setdefault(host, asyncio.Lock())
         await turn.acquire()
         work = asyncio.ensure_future(self._worker.run(partial(session.step, message)))
         work.add_done_callback(lambda _: turn.release())
-        return await shielded(work)  # a client that goes away does not free the thread, nor the turn
+        return await shielded(work)  # a client that goes away does not free the thread, nor the lock

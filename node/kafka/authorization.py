@@ -1,8 +1,8 @@
-"""Lets only that part of a request reach its handler for which the client has permission.
+"""Authorizes a request item by item, so that its handler sees only what the client has permission for.
 
     OffsetCommit of topics a, b, c  ->  a and c to the handler, b refused  ->  one response with all three
 
-What exists and what does not is refused in the same way, because nothing but names is read.
+Only names are checked, so a refusal does not reveal whether a resource exists.
 """
 
 from collections.abc import Iterable, Iterator
@@ -25,20 +25,21 @@ from .services import Basics
 
 @dataclass(slots=True)
 class Permitted:
-    """`message` is what the handler may see; None if that is nothing. `refused` has the other parts of the request."""
+    """The result of authorizing one request: the part that the handler may see, and the refused parts."""
 
     api_key: int
     version: int
-    message: Any
-    refused: list[tuple[Any, ClusterError]] = field(default_factory=list)
-    refused_whole: ClusterError | None = None
+    message: Any  # the permitted part of the request; None if nothing is permitted
+    refused: list[tuple[Any, ClusterError]] = field(default_factory=list)  # copies of the request with only refused items
+    refused_whole: ClusterError | None = None  # set if the request is refused as a whole
 
     @property
     def is_whole(self) -> bool:
+        """Whether the whole request is permitted."""
         return not self.refused and self.refused_whole is None
 
     def refusals(self, requested: Any) -> Any:
-        """The response to the refused parts of the request `requested`."""
+        """Build the response body that reports the errors for the refused parts of the request `requested`."""
         if self.refused_whole is not None:
             return refusal(self.api_key, self.version, requested, self.refused_whole)
         first, *others = [refusal_of_items(self.api_key, self.version, part, error) for part, error in self.refused]
@@ -48,13 +49,16 @@ class Permitted:
 
 
 def joined(body: Any, refusals: Any) -> Any:
-    """The response to both. An error for the whole request says enough."""
+    """Add the refused items to the handler's response body. A body with a top-level error is returned unchanged."""
     (array,) = refusals  # it is the only field
     return join(body, refusals, (array,), depth=0)
 
 
 def check(result: Permitted, permissions: Iterable[Permission], services: Basics, client: Client) -> Iterator[None]:
-    """Reduce `result` to what the client may do of the request. Each step checks one item."""
+    """Check the client's permissions for a request, and move what is denied from `result.message` to the refusals.
+
+    This generator yields before each item of an array, so that the caller can pause. It must be run to its end.
+    """
     for permission in permissions:
         things = getattr(result.message, permission.names[0]) if permission.names else CLUSTER_NAME
         if isinstance(things, tuple):
@@ -70,6 +74,7 @@ def check(result: Permitted, permissions: Iterable[Permission], services: Basics
 def _divide(
     result: Permitted, permission: Permission, things: tuple[Any, ...], services: Basics, client: Client
 ) -> Iterator[None]:
+    """Split the items of one array of the request into permitted and refused ones, in `result`. Yields before each item."""
     kept, refused = [], dict[ErrorCode, tuple[ClusterError, list[Any]]]()
     for thing in things:
         yield
@@ -85,7 +90,7 @@ def _divide(
 
 
 def _refused(permission: Permission, services: Basics, client: Client, message: Any, thing: Any) -> ClusterError | None:
-    """The reason why the client may not do this with this resource."""
+    """Return the authorization error if the client lacks `permission` for one resource of the request; otherwise None."""
     authorizer, image = services.authorizer, services.image
     if permission.hides_ids and _has_id(thing):
         return None
@@ -105,6 +110,7 @@ def _refused(permission: Permission, services: Basics, client: Client, message: 
 
 
 def _type_of(permission: Permission, message: Any, thing: Any) -> ResourceType | None:
+    """Return the type of the resource to check. None if the request names a type that the permission does not cover."""
     choice = permission.resource_type
     if not isinstance(choice, Choice):
         return choice
@@ -112,12 +118,13 @@ def _type_of(permission: Permission, message: Any, thing: Any) -> ResourceType |
 
 
 def _has_id(thing: Any) -> bool:
-    # Of the type: a struct would make a sentence of it that it has no such field.
+    """Return whether an item of a request identifies its topic by id."""
+    # Test the class: an instance would build an error message for the missing field.
     return hasattr(type(thing), "topic_id") and thing.topic_id != NO_TOPIC_ID
 
 
 def _name_of(permission: Permission, image: Image, thing: Any) -> str | None:
-    """None for a topic id that is not known."""
+    """Return the name of the resource that an item of a request refers to. None for an unknown topic id."""
     if isinstance(thing, str):
         return thing
     return image.topic_names.get(thing.topic_id) if _has_id(thing) else getattr(thing, permission.names[1])

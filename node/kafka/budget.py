@@ -6,17 +6,17 @@ Owner = TypeVar("Owner")
 
 
 class Budget(Generic[Owner]):
-    """One budget is for requests that are not handled yet, one for responses that the clients have not read yet.
+    """Counts the bytes that each connection (owner) keeps in memory, against one limit for all of them.
 
-    When the limit is exceeded, the owner that has made no progress for the longest time is closed. A client that only fills the
-    memory becomes that owner sooner or later, whether it holds many small pieces or a few large ones. A client that works does
-    not, however much it holds at present.
+    One budget is for unhandled requests, and one for unread responses. When the limit is exceeded, `Clients` closes the owner
+    that has made no progress for the longest time. A client that only fills the memory becomes that owner sooner or later,
+    whether it holds many small pieces or a few large ones. An active client does not, however much it holds at present.
     """
 
     def __init__(self, bytes_max: int) -> None:
         self.bytes_max = bytes_max
         self.bytes = 0
-        self._held: dict[Owner, int] = {}  # longest without progress first
+        self._held: dict[Owner, int] = {}  # bytes by owner; the owner without progress for the longest time is first
 
     @property
     def is_exceeded(self) -> bool:
@@ -33,7 +33,7 @@ class Budget(Generic[Owner]):
         return tuple(self._held)
 
     def hold(self, owner: Owner, size: int, *, progress: bool = False) -> None:
-        """From now on the owner holds `size` bytes. `progress`: some of what it held before has been handled."""
+        """Record that `owner` now holds `size` bytes in total. `progress` means that some of its earlier bytes were handled."""
         before = self._held.get(owner, 0)
         if progress or not size:
             self._held.pop(owner, None)

@@ -27,7 +27,7 @@ class Push(Value, frozen=True):
 
 
 class ClientMetrics:
-    """Owned by the node's services."""
+    """Limits the rate of the metrics that clients push, and forwards them to the collector. Owned by the node's services."""
 
     def __init__(self) -> None:
         self.forward: Callable[[Push], bool] | None = None
@@ -35,11 +35,14 @@ class ClientMetrics:
         self._pushed_at: OrderedDict[UUID, float] = OrderedDict()
 
     def wanted(self, image: Image, client: dict[str, str]) -> Wanted:
-        """`client` as returned by `selectors_of`."""
+        """Return which metrics a client should push, and how often. `client` is the result of `selectors_of`."""
         return NOTHING if self.forward is None else wanted_of(image, client)
 
     def take(self, wanted: Wanted, push: Push, now: float, *, terminating: bool) -> ErrorCode:
-        """A client that ends may push at any time."""
+        """Forward a client's pushed metrics to the collector, and return the error code for the response.
+
+        A push is refused if it comes too early, or if the collector has no room. A terminating client may push at any time.
+        """
         if self.forward is None or not wanted.metrics:
             return ErrorCode.none
         instance = UUID(push.client["client_instance_id"])
@@ -55,6 +58,6 @@ class ClientMetrics:
 
 
 def selectors_of(client: Client, client_id: str | None, instance_id: UUID) -> dict[str, str]:
-    """What subscriptions can match of a client."""
+    """Return the attributes of a client (ids, software, address) that metrics subscriptions can match, by selector name."""
     values = (str(instance_id), client_id or "", *client.software, client.host)
     return dict(zip(SELECTORS, values, strict=True))

@@ -11,14 +11,17 @@ from quorumlog.security.client import Client
 
 
 class ConnectionLimits:
-    """Each connection enters and leaves. `setting` returns the value that applies to this broker."""
+    """Counts a node's open connections, in total and by client address, against the `max.connections` settings.
+
+    `setting` returns the value that applies to this broker.
+    """
 
     def __init__(self, setting: Callable[[str], str]) -> None:
         self._setting = setting
         self._by_address: Counter[str] = Counter()
 
     def enter(self, address: str) -> str | None:
-        """The reason to refuse this connection; None if it is within the limits."""
+        """Count a new connection, and return the reason to refuse it, or None. A refused connection must `leave`, too."""
         self._by_address[address] += 1
         most = int(self._setting(MAX_CONNECTIONS))
         if self._by_address.total() > most:
@@ -38,14 +41,17 @@ class ConnectionLimits:
 
 
 class UserConnections:
-    """The connections of each user. All users count, because they can join a tenant while they are connected."""
+    """Counts the connections of each user, to enforce the connection limits of tenants.
+
+    All users are counted, because they can join a tenant while they are connected.
+    """
 
     def __init__(self) -> None:
         self._users: dict[Client, str] = {}
         self._counts: Counter[str] = Counter()
 
     def enter(self, client: Client, tenants: Tenants) -> str | None:
-        """The reason to refuse this connection; None if its tenant has room for it."""
+        """Count the client's connection for its user and return None, or return a reason to refuse it if its tenant is full."""
         user = client.principal.name
         if (tenant := tenants.by_user.get(user)) is not None and (most := tenant.numbers.get(CONNECTIONS_MAX)) is not None:
             count = sum(self._counts[one] for one in tenant.users)
@@ -64,6 +70,6 @@ class UserConnections:
 
 @lru_cache(maxsize=4)
 def _parsed(overrides: str) -> dict[str, int]:
-    """`address:count` pairs. An IPv6 address contains colons, too."""
+    """Parse comma-separated `address:count` pairs into limits by address. An IPv6 address contains colons, too."""
     pairs = (pair.strip().rpartition(":") for pair in overrides.split(",") if pair.strip())
     return {address: int(count) for address, _, count in pairs}

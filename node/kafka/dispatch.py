@@ -28,7 +28,10 @@ AWAITABLE = (CoroutineType, asyncio.Future)  # a test for the abstract class wou
 
 
 class Dispatcher:
-    """Finds the handler of each request. It does not know connections."""
+    """Decodes each Kafka request, applies quotas and permissions, calls its handler, and encodes the response.
+
+    It knows nothing about connections.
+    """
 
     def __init__(self, services: Services, table: dict[int, AnyApi]) -> None:
         self._services = services
@@ -38,7 +41,7 @@ class Dispatcher:
         self.requests: dict[str, int] = dict.fromkeys(sorted(api.name for api in table.values()), 0)
 
     def surround(self, api_key: int, wrap: Callable[[AnyApi], AnyApi]) -> None:
-        """Replace one API by what `wrap` makes of it."""
+        """Replace the entry of one API in the dispatch table by `wrap(entry)`."""
         self._table = self._table | {api_key: wrap(self._table[api_key])}
 
     def dispatch(self, frame: memoryview, client: Client) -> "Response | Awaitable[Response]":
@@ -63,7 +66,7 @@ class Dispatcher:
         return self._finish(api, header, result) if isinstance(result, AWAITABLE) else self._respond(api, header, result)
 
     def _handle_permitted(self, api: AnyApi, call: Call[Any]) -> Any:
-        """The handler's result for what the client may do, and refusals for the rest."""
+        """Call the handler for the part of the request that the client is permitted, and add errors for the rest."""
         services = self._services
         if not services.authorizer.is_enforced or not (permissions := api.checked_before(call.version)):
             return api.handle(services, call)
@@ -83,6 +86,7 @@ class Dispatcher:
         return response if isinstance(response, Response) else await response
 
     def _respond(self, api: AnyApi, header: RequestHeader, body: Any) -> "Response | Awaitable[Response]":
+        """Encode a response body: at once, or in a thread if it is large."""
         if api.encode is None and weight_of(body) > STRUCTS_AT_ONCE_MAX:
             return self._large.run(lambda: _encoded(api, header, body))
         return _encoded(api, header, body)
@@ -90,7 +94,7 @@ class Dispatcher:
     async def _answer_large(
         self, api: AnyApi, header: RequestHeader, decode: Callable[..., Any], frame: memoryview, position: int, client: Client
     ) -> "Response":
-        """The response to a request that is too large to be decoded on the event loop."""
+        """Decode, handle and encode a request that is too large for the event loop, using a thread and pauses."""
         async with self._large.place(len(frame)):
             try:
                 message = await self._large.run(partial(decode, items_max=ITEMS_MAX))
@@ -102,6 +106,7 @@ class Dispatcher:
             return await self._large.run(lambda: _encoded(api, header, body))
 
     async def _handle_large(self, api: AnyApi, call: Call[Any]) -> Any:
+        """Authorize a large request with pauses, handle its permitted items in parts, and return the response body."""
         allowed = Permitted(api.key, call.version, call.message)
         if self._services.authorizer.is_enforced:
             async for _ in self._large.turns(check(allowed, api.checked_before(call.version), self._services, call.client)):
@@ -114,6 +119,10 @@ class Dispatcher:
         return joined(await self._handle_parts(api, replace(call, message=allowed.message)), refusals)
 
     async def _handle_parts(self, api: AnyApi, call: Call[Any]) -> Any:
+        """Call the handler for each part of a large request, and join the bodies.
+
+        An API without `parts` gets the whole request.
+        """
         parts = next((one for one in api.parts if getattr(call.message, one.requested[0])), None)
         if parts is None:
             return await self._handle(api, call)
@@ -128,6 +137,7 @@ class Dispatcher:
         return await result if isinstance(result, AWAITABLE) else result
 
     def _unsupported(self, api: AnyApi, header: RequestHeader, client: Client) -> "Response":
+        """Answer an ApiVersions request of an unsupported version in version 0. For other APIs, raise BadRequest."""
         if api.key != API_VERSIONS:
             raise BadRequest(
                 f"{api.name} version {header.api_version} is not served; versions {api.versions[0]} to {api.versions[-1]} are"
@@ -137,7 +147,10 @@ class Dispatcher:
 
 
 class Response:
-    """Header and body, not framed yet; empty if the client expects no response. `size`: the bytes of all parts."""
+    """An encoded response: the buffers of its header and body, without the length prefix, and their total `size`.
+
+    It is empty if the client expects no response.
+    """
 
     __slots__ = ("parts", "size")
 
@@ -151,6 +164,7 @@ async def _joined_later(result: Awaitable[Any], refusals: Any) -> Any:
 
 
 def _encoded(api: AnyApi, header: RequestHeader, body: Any) -> Response:
+    """Encode a response body with its header. A body of None gives an empty response, which is not sent."""
     if body is None:
         return Response(())
     version = header.api_version

@@ -1,5 +1,15 @@
-"""Fetch sessions (KIP-227): the node keeps what a consumer fetches. Each request names only what has changed, and so does each
-response.
+"""Fetch sessions (KIP-227): the node remembers a consumer's partitions, so requests and responses name only what has changed.
+
+A session also tracks which partitions may have something new (`FetchSession.changed`), and only those are read. In this
+example, a consumer is at offset 5 of partition A and at offset 9 of B, which are the ends of both logs:
+
+    request                           read    response                                 changed afterwards
+    id 0, epoch 0: A at 5, B at 9     A, B    id 77; A and B without records           none
+    id 77, epoch 1: no partition      none    waits                                    none
+      records 5 and 6 commit in A     A       A with records 5 and 6                   A
+    id 77, epoch 2: A at 7            A       no partition, after the maximum wait     none
+
+If a response is lost, the consumer's epoch no longer matches. It gets an error, and begins a new session with a full fetch.
 """
 
 from collections.abc import Callable, Iterable, Sequence
@@ -19,7 +29,7 @@ EVICTION_S = 120.0  # a session that was used or created within this time is not
 
 
 class ReadSummary(NamedTuple):
-    """The result of a read, as far as a session needs it."""
+    """The result of reading one partition, reduced to what decides whether a fetch session sends it and reads it again."""
 
     offsets: Offsets
     size: int = 0  # bytes of records
@@ -28,7 +38,10 @@ class ReadSummary(NamedTuple):
 
 
 class FetchSession(WatchedPartitions):
-    """Lives from the first full fetch until the client ends it or another session needs its place."""
+    """One consumer's fetch session: its partitions, their fetch offsets, and what was last sent for each.
+
+    It lives from a full fetch until the client closes it or it is evicted.
+    """
 
     def __init__(self, session_id: int, *, uses_topic_ids: bool, watches: ReadWaits, now: float) -> None:
         super().__init__(watches)
@@ -44,7 +57,7 @@ class FetchSession(WatchedPartitions):
         return tuple(self._changed)
 
     def update(self, request: FetchRequest) -> None:
-        """Apply the changes in the request."""
+        """Add, update and remove the partitions that an incremental fetch names, and take over its isolation level."""
         for item in wanted_in(request.topics):
             self._put(item)
         for topic in request.forgotten_topics:
@@ -52,16 +65,16 @@ class FetchSession(WatchedPartitions):
                 self._forget((topic.name, topic.topic_id.int, partition))
         if request.isolation_level != self._isolation_level:
             self._isolation_level = request.isolation_level
-            self._changed.update(dict.fromkeys(self._partitions.values()))  # their end is another one now
+            self._changed.update(dict.fromkeys(self._partitions.values()))  # each is now readable up to another offset
 
     def adopt(self, partitions: Sequence[WantedPartition], isolation_level: int) -> None:
-        """Add what the full fetch names that begins the session."""
+        """Fill a new session with the partitions and the isolation level of the full fetch that opened it."""
         self._isolation_level = isolation_level
         for item in partitions:
             self._put(item)
 
     def refusal(self, epoch: int) -> ClusterError | None:
-        """The reason why a request of this session epoch gets no more data; None if it may go on."""
+        """Return the error for a waiting fetch if the session was closed or has moved past `epoch`; otherwise None."""
         if not self.is_open:
             return ClusterError(ErrorCode.fetch_session_id_not_found, f"fetch session {self.id} was closed")
         if epoch != self.epoch:
@@ -69,8 +82,9 @@ class FetchSession(WatchedPartitions):
         return None
 
     def must_send(self, item: WantedPartition, summary: ReadSummary) -> bool:
-        """Whether the response must contain the partition. If not, and nothing more can be read, the partition is skipped until
-        it wakes.
+        """Return whether a partition belongs in the response: it has records, new offsets, or something urgent such as an error.
+
+        If not, and it was read to its end, it is not read again until it changes.
         """
         if summary.is_urgent or summary.size or summary.offsets != item.sent:
             return True
@@ -79,7 +93,7 @@ class FetchSession(WatchedPartitions):
         return False
 
     def on_sent(self, item: WantedPartition, summary: ReadSummary) -> None:
-        """The response contains the partition."""
+        """Record the offsets that a response reported for a partition, and decide whether the next fetch reads it again."""
         item.sent = UNSENT if summary.is_urgent else summary.offsets
         if item not in self._changed or summary.is_urgent:
             return  # removed meanwhile, or sent again the next time
@@ -90,14 +104,17 @@ class FetchSession(WatchedPartitions):
             del self._changed[item]
 
     def advance(self, now: float) -> None:
-        """A request was accepted; the next one has another epoch. An earlier one that still waits is woken."""
+        """Increment the session epoch after a request was accepted, and wake an earlier request that still waits."""
         self.epoch = self.epoch % EPOCH_MAX + 1
         self.used_at = now
         self._call()
 
 
 class FetchSessions:
-    """Owned by the node. Without room for a session, a consumer goes on without one and names all partitions each time."""
+    """The node's cache of fetch sessions, limited in sessions and in partitions.
+
+    If there is no room for a session, the consumer continues without one, and names all its partitions in each request.
+    """
 
     def __init__(
         self,
@@ -112,13 +129,17 @@ class FetchSessions:
         self._sessions_max = sessions_max
         self._partitions_max = partitions_max
         self._sessions: dict[int, FetchSession] = {}  # the least recently used first
-        self.partition_count = 0
+        self.partition_count = 0  # the sum over all sessions
 
     def __len__(self) -> int:
         return len(self._sessions)
 
     def step(self, request: FetchRequest, *, uses_topic_ids: bool, now: float) -> FetchSession | None:
-        """The session, updated by the request; None if it has no partitions left. Raises ClusterError."""
+        """Apply an incremental fetch to its session, advance the epoch, and return the session.
+
+        A session without partitions is closed, and None is returned. Raises ClusterError if the request does not match a session,
+        or if the cache now has too many partitions.
+        """
         session = self._expected(request, uses_topic_ids=uses_topic_ids)
         size = len(session)
         session.update(request)
@@ -139,7 +160,7 @@ class FetchSessions:
     def open(
         self, partitions: Sequence[WantedPartition], *, isolation_level: int, uses_topic_ids: bool, now: float
     ) -> FetchSession | None:
-        """A new session for what a full fetch named, or None if there is no room."""
+        """Create a session for the partitions of a full fetch. Return None if it has no partitions, or if there is no room."""
         if not partitions or not self._has_room(len(partitions), now):
             return None
         session = FetchSession(self._new_id(), uses_topic_ids=uses_topic_ids, watches=self._watches, now=now)
@@ -149,12 +170,13 @@ class FetchSessions:
         return session
 
     def close(self, session_id: int) -> None:
-        """The client has ended the session, or begins a new one."""
+        """Close and remove the session with this id, if it exists."""
         session = self._sessions.get(session_id)
         if session is not None:
             self._remove(session)
 
     def _expected(self, request: FetchRequest, *, uses_topic_ids: bool) -> FetchSession:
+        """Return the request's session. Raises ClusterError if it is unknown, or if its epoch or its use of topic ids differs."""
         session = self._sessions.get(request.session_id)
         if session is None:
             raise ClusterError(ErrorCode.fetch_session_id_not_found, f"there is no fetch session {request.session_id}")
@@ -171,8 +193,9 @@ class FetchSessions:
         return session
 
     def _has_room(self, size: int, now: float) -> bool:
-        """Whether there is room, or room was made. As in Kafka, the session idle for longest goes first, then the smallest old
-        one.
+        """Evict sessions until a new one with `size` partitions fits, and return whether it does.
+
+        As in Kafka, the session that has been idle for longest goes first, then the smallest old one.
         """
         while len(self._sessions) >= self._sessions_max or self.partition_count + size > self._partitions_max:
             leaving = self._stale(now) or self._smaller(size, now)
@@ -182,12 +205,14 @@ class FetchSessions:
         return True
 
     def _stale(self, now: float) -> FetchSession | None:
+        """Return the least recently used session if it has been idle for more than EVICTION_S."""
         longest_at_rest = next(iter(self._sessions.values()), None)
         if longest_at_rest is not None and now - longest_at_rest.used_at > EVICTION_S:
             return longest_at_rest
         return None
 
     def _smaller(self, size: int, now: float) -> FetchSession | None:
+        """Return the smallest session older than EVICTION_S, if it has at most `size` partitions."""
         old = [session for session in self._sessions.values() if now - session.created_at > EVICTION_S]
         smallest = min(old, key=len, default=None)
         return smallest if smallest is not None and len(smallest) <= size else None
@@ -205,8 +230,9 @@ class FetchSessions:
 
 
 def wanted_in(topics: Iterable[FetchTopic]) -> list[WantedPartition]:
-    """The partitions of a request, as a flat list. If one is repeated, the last occurrence applies, as in Kafka, and it is read
-    once.
+    """Return the partitions of a fetch request as a flat list.
+
+    If one is repeated, only its last occurrence applies, as in Kafka.
     """
     items = [WantedPartition(topic.name, topic.topic_id, wanted) for topic in topics for wanted in topic.partitions]
     if len(items) == 1:

@@ -21,14 +21,14 @@ OPEN_TO_ALL = frozenset({API_VERSIONS, SASL_HANDSHAKE, SASL_AUTHENTICATE})
 
 
 class Gate:
-    """Stands between the connections of these listeners and the dispatcher."""
+    """A filter before the dispatcher that refuses the requests of clients without a valid SASL session."""
 
     def __init__(self, dispatcher: Dispatcher, authenticator: Authenticator) -> None:
         self._dispatcher = dispatcher
         self._authenticator = authenticator
 
     def dispatch(self, frame: memoryview, client: Client) -> Response | Awaitable[Response]:
-        """As `Dispatcher.dispatch`. Raises BadRequest for what the client may not send now."""
+        """Dispatch a request if the client's authentication state allows it. Raises BadRequest otherwise."""
         session = client.sasl
         assert session is not None, client
         if session.failure:
@@ -42,7 +42,10 @@ class Gate:
         return self._dispatcher.dispatch(frame, client)
 
     def _check(self, session: SaslSession, api_key: int, received_at: float) -> None:
-        """The time of arrival counts: a request may have waited behind others until its session has ended."""
+        """Raise BadRequest unless the client is authenticated, its session has not expired, and its credential still exists.
+
+        Expiry is judged at the time of arrival, because a request may have waited behind others.
+        """
         if session.authenticated is None:
             raise BadRequest(f"{api_name(api_key)} before the client has authenticated")
         if received_at >= session.ends_at:
@@ -51,7 +54,10 @@ class Gate:
             raise BadRequest(f"{api_name(api_key)} after the user, or its delegation token, was deleted")
 
     async def _answer_bare(self, frame: memoryview, client: Client) -> Response:
-        """A failure has no reply: the connection is closed."""
+        """Answer a SASL message that has no Kafka header (SaslHandshake v0).
+
+        A failure gets no reply: the connection is closed.
+        """
         try:
             accepted = await self._authenticator.authenticate(client, bytes(frame))
         except AuthenticationFailed:

@@ -33,7 +33,10 @@ PARTS_MAX = 50  # in a turn; simulated time stands still during one
 
 
 class LargeRequests:
-    """Owned by the node, which also closes the worker."""
+    """Keeps very large requests from blocking the event loop, with a worker thread, pauses, and a limit on their bytes.
+
+    Owned by the node, which also closes the worker.
+    """
 
     def __init__(self, worker: Worker, now: Callable[[], float], *, bytes_at_once_max: int = BYTES_AT_ONCE_MAX) -> None:
         self._worker = worker
@@ -43,16 +46,19 @@ class LargeRequests:
         self._waiting: deque[tuple[int, asyncio.Future[None]]] = deque()
 
     async def run(self, work: Callable[[], T]) -> T:
-        """The result of `work`, which decodes or encodes, from a thread."""
+        """Run CPU-bound `work`, such as decoding or encoding, in the worker thread, and return its result."""
         return await self._worker.run(lambda: in_short_turns(work))
 
     def turns(self, items: Iterable[T], *, part_items: int = PART_ITEMS) -> "InTurns[T]":
-        """The items, with pauses for other requests. The first part never waits."""
+        """Return an async iterator over `items` that pauses between parts to let other requests run.
+
+        The first part never waits.
+        """
         return InTurns(items, self._turns, part_items)
 
     @asynccontextmanager
     async def place(self, size: int) -> AsyncIterator[None]:
-        """Wait until a request of this size may be handled. Earlier requests come first."""
+        """Reserve `size` bytes of the limit for large requests while the block runs. Waits for room, in the order of arrival."""
         if self._waiting or not self._has_room(size):
             waiting: asyncio.Future[None] = asyncio.get_running_loop().create_future()
             self._waiting.append((size, waiting))
@@ -72,17 +78,20 @@ class LargeRequests:
         return not self._bytes or self._bytes + size <= self._bytes_at_once_max
 
     def _give_up(self, size: int, waiting: "asyncio.Future[None]") -> None:
+        """Take a cancelled request out of the queue, or release its bytes if it was already admitted."""
         if not waiting.cancelled():
-            self._leave(size)  # it had its place already
+            self._leave(size)  # it was admitted already
         elif (size, waiting) in self._waiting:
             self._waiting.remove((size, waiting))
             self._let_in()
 
     def _leave(self, size: int) -> None:
+        """Release the bytes of a request, and admit waiting requests."""
         self._bytes -= size
         self._let_in()
 
     def _let_in(self) -> None:
+        """Admit waiting requests, in order, while they fit."""
         while self._waiting and self._has_room(self._waiting[0][0]):
             size, waiting = self._waiting.popleft()
             if not waiting.cancelled():
@@ -91,20 +100,23 @@ class LargeRequests:
 
 
 def weight_of(body: Any) -> int:
-    """The approximate number of structs in a body, from the first item of each array. It is computed for each response."""
+    """Estimate the number of structs in a response body, from the first item of each array. Called for each response."""
     if not isinstance(body, dict):
         return 1
     return 1 + sum([len(value) * weight_of(value[0]) for value in body.values() if value and isinstance(value, list | tuple)])
 
 
 def in_short_turns(work: Callable[[], T]) -> T:
-    """The event loop needs the interpreter's lock when it wakes up, and would otherwise wait 5 ms for it each time."""
+    """Call `work` with a short thread switch interval, so that the event loop does not wait 5 ms for the interpreter's lock."""
     with SHORT_TURNS:
         return work()
 
 
 class ShortTurns:
-    """The interval applies to the whole process: the last thread that needs a short one restores the ordinary one."""
+    """A context manager that shortens the interpreter's thread switch interval.
+
+    The interval applies to the whole process, so the last thread that leaves restores it.
+    """
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
@@ -129,7 +141,10 @@ SHORT_TURNS = ShortTurns()
 
 
 class InTurns(Generic[T]):
-    """Lives for one loop. It is no generator, which the garbage collector would have to close after a cancellation."""
+    """An async iterator that yields items in parts, and lets other requests run between the parts.
+
+    It serves one loop. It is not a generator, which the garbage collector would have to close after a cancellation.
+    """
 
     def __init__(self, items: Iterable[T], turns: "Turns", part_items: int) -> None:
         self._items, self._turns, self._part_items = iter(items), turns, part_items
@@ -152,18 +167,24 @@ class InTurns(Generic[T]):
 
 
 class Turns:
-    """Owned by `LargeRequests`."""
+    """Schedules the parts of all large requests into short time slices (turns), with pauses for other clients between them.
+
+    Owned by `LargeRequests`.
+    """
 
     def __init__(self, now: Callable[[], float]) -> None:
-        """`now` is not the event loop's: uvloop's time stands still during a turn."""
+        """Measure turns with `now`, which must not be the event loop's clock: uvloop's time does not advance during a turn."""
         self.now = now
         self._waiting: deque[asyncio.Future[None]] = deque()
-        self._ends_at = 0.0  # the present turn
-        self._parts = 0  # that may still begin in it
-        self._is_due = False  # the next turn
+        self._ends_at = 0.0  # the end of the present turn
+        self._parts = 0  # how many parts may still begin in it
+        self._is_due = False  # the next turn is scheduled
 
     async def next(self) -> None:
-        """Return at once if there is time for another part, otherwise in a later turn. Earlier requests come first."""
+        """Wait until the caller may handle its next part: at once if this turn has time left, otherwise in a later turn.
+
+        Waiting requests get their turns in order.
+        """
         if self._parts > 0 and self.now() < self._ends_at:
             self._parts -= 1
             return
@@ -173,11 +194,13 @@ class Turns:
         await turn
 
     def _plan(self) -> None:
+        """Schedule the next turn after a pause, unless it is scheduled already."""
         if not self._is_due:
             self._is_due = True
             asyncio.get_running_loop().call_later(PAUSE_S, self._begin)
 
     def _begin(self) -> None:
+        """Begin a turn, and wake the request that has waited longest."""
         self._is_due = False
         while self._waiting:
             turn = self._waiting.popleft()
@@ -190,9 +213,9 @@ class Turns:
 
 
 class Starts:
-    """Lets requests that may take long start until the time of a turn is over. If some must wait, a pause follows.
+    """Limits the time that all connections together spend starting slow requests in one turn of the event loop.
 
-    Owned by `Clients`.
+    If requests must wait, a pause precedes their turn. Owned by `Clients`.
     """
 
     def __init__(self, now: Callable[[], float]) -> None:
@@ -215,6 +238,7 @@ class Starts:
         return self._ends_at is not None and self._now() >= self._ends_at
 
     def _end_turn(self) -> None:
+        """End the present turn. If requests wait, schedule the next one after a pause."""
         if self._waiting:
             self._ends_at = self._now()
             asyncio.get_running_loop().call_later(PAUSE_S, self._begin)
@@ -222,6 +246,7 @@ class Starts:
             self._ends_at = None
 
     def _begin(self) -> None:
+        """Begin a turn, and resume waiting connections until its time is used up."""
         self._ends_at = None
         while self._waiting and not self._is_over:
             self._waiting.popleft()()

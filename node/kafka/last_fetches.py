@@ -21,7 +21,10 @@ TopicKey = tuple[str | None, int]
 
 
 class LastFetch(WatchedPartitions):
-    """Lives until its connection ends, or sends a request with other `terms`: all else on which the answers depend."""
+    """The previous Fetch request of a connection without a session, with the cached answers of its idle partitions.
+
+    It lives until the connection ends, or sends a request with other `terms`: everything else on which the answers depend.
+    """
 
     def __init__(self, version: int, terms: Hashable, watches: ReadWaits) -> None:
         super().__init__(watches)
@@ -29,8 +32,9 @@ class LastFetch(WatchedPartitions):
         self._order: list[bytes] = []  # the runs of the last request
         self._runs: dict[bytes, dict[PackedPartition, WantedPartition]] = {}
         self._answers: dict[TopicKey, dict[int, bytes]] = {}  # of idle partitions
-        self._idle_topics: dict[TopicKey, bytes] = {}
-        self._other_topics: dict[TopicKey, WantedPartition] = {}  # each with one of its partitions
+        self._idle_topics: dict[TopicKey, bytes] = {}  # encoded topics that have only idle partitions
+        # Topics that must be encoded again, each with one of its partitions.
+        self._other_topics: dict[TopicKey, WantedPartition] = {}
 
     @property
     def changed(self) -> list[WantedPartition]:
@@ -41,7 +45,9 @@ class LastFetch(WatchedPartitions):
         return list(filter(self._changed.__contains__, requested))
 
     def update(self, topics: PackedTopics) -> None:
-        """Apply the differences between the last request and this one."""
+        """Compare a request's partitions with those of the previous request: add new ones, update changed ones, and drop the
+        rest.
+        """
         runs, self._order = self._runs, topics.runs
         before: dict[PackedPartition, WantedPartition] = {}
         for run in list(filterfalse(set(topics.runs).__contains__, runs)):
@@ -58,7 +64,7 @@ class LastFetch(WatchedPartitions):
             self._forget(item.key)
 
     def keep_answer(self, item: WantedPartition, answer: FetchedPartition) -> None:
-        """Nothing can be read from the partition. It gets this answer until it wakes, or the client requests something else."""
+        """Cache the encoded answer of an idle partition, for reuse until the partition or the client's request for it changes."""
         self._answers_to_change(item)[answer.partition] = encode_fetched_partition(self.version, answer)
         del self._changed[item]
 
@@ -66,7 +72,7 @@ class LastFetch(WatchedPartitions):
         self._answers_to_change(item).pop(item.wanted.partition, None)
 
     def complete(self, response: FetchResponse) -> FetchResponse:
-        """Add the kept answers to a response that has all other partitions."""
+        """Add the cached answers of the idle partitions to a response that has all other partitions, and return it."""
         idle, self._other_topics = self._other_topics, {}
         for topic in response.topics:
             key = topic.name, topic.topic_id.int
@@ -81,6 +87,7 @@ class LastFetch(WatchedPartitions):
         return response
 
     def _answers_to_change(self, item: WantedPartition) -> dict[int, bytes]:
+        """Return the cached answers of a partition's topic for modification, and invalidate the topic's cached encoding."""
         key = item.topic, item.topic_id.int
         self._idle_topics.pop(key, None)
         self._other_topics[key] = item
@@ -88,7 +95,10 @@ class LastFetch(WatchedPartitions):
 
 
 class LastFetches:
-    """Owned by the node. If there is no room for the partitions of a request, all of them are read."""
+    """The node's cache of the last Fetch request of each connection without a fetch session.
+
+    If there is no room for the partitions of a request, all of them are read.
+    """
 
     def __init__(self, watches: ReadWaits, *, partitions_max: int = PARTITIONS_MAX) -> None:
         self._watches = watches
@@ -96,7 +106,7 @@ class LastFetches:
         self._of: dict[Client, LastFetch] = {}
 
     def step(self, client: Client, topics: PackedTopics, terms: Hashable) -> LastFetch | None:
-        """The connection's last fetch, updated by this request. None if the request cannot be remembered."""
+        """Update the connection's `LastFetch` with this request, and return it. None if the request cannot be remembered."""
         last = self._of.get(client)
         if last is None or last.version != topics.version or last.terms != terms:
             self.forget(client)

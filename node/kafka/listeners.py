@@ -26,7 +26,7 @@ BACKLOG = 1024
 
 
 class KafkaListeners:
-    """Owned by the node: accepts connections, closes idle ones, and closes them all at the end."""
+    """The node's Kafka ports: they accept connections, close idle ones and those of deleted users, and close all at the end."""
 
     def __init__(
         self,
@@ -50,7 +50,10 @@ class KafkaListeners:
         self._deleted_check: asyncio.TimerHandle | None = None
 
     async def start(self, listener: ListenerConfig, tls: Renewed[SSLContext] | None = None) -> int:
-        """Listen; returns the port, which the system has chosen where `port` is 0. Raises OSError or ConfigError."""
+        """Open a listener's port and return its number, which the system chooses if it is configured as 0.
+
+        Raises OSError or ConfigError.
+        """
         assert listener.protocol.uses_tls == (tls is not None), listener
         if self._sweep is None:
             self._arm_sweep()
@@ -64,6 +67,7 @@ class KafkaListeners:
         return port
 
     def _start_tls(self, listener: ListenerConfig, tls: Renewed[SSLContext], make: Callable[[], KafkaConnection]) -> int:
+        """Open a TLS port on each address of the listener's host, and return the port number."""
         number = listener.listen.port
         for host in addresses_of(listener.listen.host):
             bound = listening_socket("kafka_listen", Address(host, number))
@@ -76,12 +80,15 @@ class KafkaListeners:
         return number
 
     def connection(self, listener: ListenerConfig) -> KafkaConnection:
-        """The protocol of a new connection."""
+        """Create the asyncio protocol for a new client of `listener`."""
         dispatcher = self._gate if listener.protocol.uses_sasl else self._dispatcher
         return KafkaConnection(self._config, listener, dispatcher, self._clients, on_fatal=self._on_fatal)
 
     def on_image(self, _old: Image, _image: Image, records: tuple[Record, ...] | None) -> None:
-        """Disconnect users that were deleted, soon: a request of theirs may wait for records that others are to write."""
+        """Schedule the disconnection of clients whose user or delegation token was deleted.
+
+        Refusing their next request is not enough: a waiting fetch could still return records that are written later.
+        """
         if self._deleted_check is None and (records is None or any(map(_is_deletion, records))):
             self._deleted_check = asyncio.get_running_loop().call_later(FAREWELL_S, self._close_deleted)
 
@@ -108,6 +115,7 @@ class KafkaListeners:
         await self._tasks.close()
 
     def _arm_sweep(self) -> None:
+        """Schedule the next search for idle connections."""
         interval_s = self._config.connection_idle_max_ms / 1000 / SWEEPS_PER_IDLE_TIME
         self._sweep = asyncio.get_running_loop().call_later(interval_s, self._close_idle)
 
@@ -117,7 +125,7 @@ class KafkaListeners:
 
 
 def _is_deletion(record: Record) -> bool:
-    """Of a credential or a delegation token."""
+    """Return whether a metadata record deletes a credential or a delegation token."""
     return (isinstance(record, CredentialRecord) and record.credential is None) or (
         isinstance(record, TokenRecord) and record.token is None
     )

@@ -16,7 +16,10 @@ ALL_VERSIONS = range(1 << 15)
 
 
 class Choice(Value, frozen=True):
-    """The resource type depends on a number in the item, or else in the request. Other numbers are left to the handler."""
+    """A mapping from a numeric field of a request to the ACL resource type that must be checked.
+
+    The field is read from the item, or else from the request. Numbers that are not in `types` are left to the handler.
+    """
 
     field: str
     types: Mapping[int, ResourceType]
@@ -24,7 +27,10 @@ class Choice(Value, frozen=True):
 
 @dataclass(frozen=True)
 class Permission:
-    """`path` leads to the names of the resources in the request. Without it, those of the response, or the cluster."""
+    """An ACL operation that an API requires, and the resources for which it is required.
+
+    `path` leads to the resource names in the request. Without a path, the resources are those of the response, or the cluster.
+    """
 
     operation: Operation
     resource_type: ResourceType | Choice = ResourceType.CLUSTER
@@ -36,10 +42,12 @@ class Permission:
 
     @cached_property
     def names(self) -> tuple[str, ...]:
+        """The field names that make up `path`."""
         return tuple(self.path.split(".")) if self.path else ()
 
 
 def versions_from(version: int) -> range:
+    """Return the range of all API versions from `version` upwards."""
     return ALL_VERSIONS[version:]
 
 

@@ -31,7 +31,10 @@ HEADERS = {"User-Agent": "quorumlog", "Accept": "application/json, */*"}  # web 
 
 
 class ProviderKeys:
-    """Owned by the node, which also runs `keep_fresh`. It owns the worker."""
+    """The cached public keys of the OAuth identity provider, with which bearer tokens are verified.
+
+    The node owns this object and runs `keep_fresh`. This object owns the worker.
+    """
 
     def __init__(self, source: str, rules: TokenRules, worker: Worker, *, read: Callable[[str], bytes] | None = None) -> None:
         self.keys = KeySet([])
@@ -44,11 +47,11 @@ class ProviderKeys:
         self._was_read = asyncio.Event()
 
     def exchange(self, now_ms: int) -> BearerExchange:
-        """A new exchange, with the keys as they are known now."""
+        """Create an OAUTHBEARER exchange that verifies a token with the keys that are known now."""
         return BearerExchange(self.keys, self._rules, now_ms)
 
     async def keep_fresh(self) -> None:
-        """Until it is cancelled. If an attempt fails, the keys stay as they are."""
+        """Reload the keys periodically and on request, until cancelled. If an attempt fails, the previous keys stay in use."""
         while True:
             self._is_wanted.clear()
             await self._refresh()
@@ -58,12 +61,12 @@ class ProviderKeys:
             await wait_at_most(self._is_wanted, REFRESH_S if self.keys else 0)
 
     async def renewed(self) -> None:
-        """Return after the next attempt, for a token with an unknown key, but no later than after TIMEOUT_S."""
+        """Request a reload of the keys, and wait until the next attempt has ended, for at most TIMEOUT_S."""
         self._is_wanted.set()
         await wait_at_most(self._was_read, TIMEOUT_S)
 
     def close(self) -> None:
-        """After `keep_fresh` has ended."""
+        """Close the worker. Call this after `keep_fresh` has ended."""
         self._worker.close()
 
     async def _refresh(self) -> None:
@@ -76,7 +79,7 @@ class ProviderKeys:
 
 
 def read_source(source: str) -> bytes:
-    """A file, or a URL. Blocking. Raises OSError, HTTPException or ValueError."""
+    """Return the contents of a file or a URL. Blocks. Raises OSError, HTTPException or ValueError."""
     if "://" not in source:
         return Path(source).read_bytes()
     opener = urllib.request.build_opener(_NoRedirect)
@@ -88,7 +91,7 @@ def read_source(source: str) -> bytes:
 
 
 class _NoRedirect(urllib.request.HTTPRedirectHandler):
-    """A redirect could lead to a place without TLS."""
+    """A urllib handler that refuses redirects, because one could lead to a URL without TLS."""
 
     def redirect_request(self, *arguments: Any) -> None:
         _request, response, *_, target = arguments

@@ -27,7 +27,10 @@ KINDS: Mapping[type, str] = {str: "string", int: "int32", UUID: "uuid"}
 
 
 def refusal_of_large(api_key: int, version: int, frame: memoryview, position: int, why: DecodeError) -> Any:
-    """A body with INVALID_REQUEST. Raises TooManyItems if the request is too large even to be skimmed."""
+    """Build the response body that refuses a request with too many items, with INVALID_REQUEST.
+
+    Raises TooManyItems for a Produce, and if the request is too large even to be skimmed.
+    """
     error = ClusterError(ErrorCode.invalid_request, str(why))
     if api_key == FETCH:
         return FetchResponse((), error_code=error.code)
@@ -38,7 +41,7 @@ def refusal_of_large(api_key: int, version: int, frame: memoryview, position: in
 
 
 def refusal(api_key: int, version: int, requested: Struct, error: ClusterError) -> dict[str, Any]:
-    """The body of a response that refuses all items of the request."""
+    """Build a response body that refuses the whole request: with a top-level error code if the API has one, else item by item."""
     schema = message_schema(api_key, version, Direction.RESPONSE)
     if any(field.name in CODES for field in schema.fields):
         return {field.name: error.code if field.name in CODES else error.message for field in schema.fields if _is_said(field)}
@@ -46,18 +49,22 @@ def refusal(api_key: int, version: int, requested: Struct, error: ClusterError) 
 
 
 def refusal_of_items(api_key: int, version: int, requested: Struct, error: ClusterError) -> dict[str, Any]:
-    """Only the array of items, refused one by one, although the response may have a code for the whole."""
+    """Build a response body that refuses each item of the request separately, and has no top-level error code."""
     schema = message_schema(api_key, version, Direction.RESPONSE)
     arrays = tuple(field for field in schema.fields if field.is_array and field.items is not None)
     return _refused(schema._replace(fields=arrays), requested, error)
 
 
 def _is_said(field: FieldSchema) -> bool:
+    """Return whether a field of a response holds an error code or an error message."""
     return field.name in CODES or field.name == MESSAGE
 
 
 def _refused(schema: StructSchema, requested: Any, error: ClusterError) -> dict[str, Any]:
-    """One struct of the response, for an item that is a struct, a text, a number or an id."""
+    """Build one struct of an error response: the error, the fields that identify the requested item, and its refused subitems.
+
+    The requested item is a struct, a string, a number or an id.
+    """
     has_code = any(field.name in CODES for field in schema.fields)
     arrays = [field for field in schema.fields if field.is_array and field.items is not None]
     body: dict[str, Any] = {}
@@ -81,6 +88,10 @@ def _refused(schema: StructSchema, requested: Any, error: ClusterError) -> dict[
 
 
 def _named(requested: Any, name: str, *, is_only: bool) -> Sequence[Any]:
+    """Return the items of the request that correspond to the response's array `name`.
+
+    These are the items of the array with the same name. Failing that, if the response has only this array, those of all arrays.
+    """
     if not isinstance(requested, Struct):
         return ()
     slots: tuple[str, ...] = requested.__slots__

@@ -14,27 +14,32 @@ from .large_requests import PART_ITEMS
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class Parts:
-    """The corresponding arrays of a request and its response: the names on the way to them, the outermost first."""
+    """The paths to the array by which a large request is split, and to the corresponding array of its response.
+
+    A path is a sequence of field names, the outermost first.
+    """
 
     requested: tuple[str, ...]
     answered: tuple[str, ...]
 
 
 def parts(requested: str, answered: str) -> tuple[Parts, ...]:
-    """One entry for an API's table: `parts("topics.partition_indexes", "topics.partitions")`"""
+    """Build the value of `Api.parts` from two dotted paths, as in `parts("topics.partition_indexes", "topics.partitions")`."""
     return (Parts(tuple(requested.split(".")), tuple(answered.split("."))),)
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class Part:
+    """One piece of a large request: a message with `size` of its items."""
+
     message: Any
     size: int
     depth: int
-    """How much it goes on with of what the part before began: 0 nothing, 1 the message alone, 2 the last topic as well."""
+    """How many levels continue the previous part: 0 none, 1 only the message, 2 also its last topic."""
 
 
 def cut(message: Any, path: tuple[str, ...], items: int = PART_ITEMS) -> Iterator[Part]:
-    """A message, or a struct inside of one, in parts with about `items` items at the end of the path."""
+    """Split a message, or a struct inside one, into parts with about `items` items of the array at the end of `path`."""
     if not path or not getattr(message, path[0]):
         yield Part(message, size=1, depth=0)
         return
@@ -54,10 +59,9 @@ def cut(message: Any, path: tuple[str, ...], items: int = PART_ITEMS) -> Iterato
 
 
 def join(body: dict[str, Any], more: dict[str, Any], path: tuple[str, ...], depth: int) -> dict[str, Any]:
-    """The response to two parts. The second part continues the last `depth` levels of the first. An error in either applies to
-    both.
+    """Merge the response body `more` into `body`, and return the result. If either has a top-level error, return that one.
 
-    The first body grows and is returned, because copies would add up.
+    `more` continues the last `depth` levels of `body`. `body` is changed in place, because copies would add up.
     """
     if body.get("error_code"):
         return body

@@ -39,7 +39,7 @@ from .throttling import Throttling
 
 @dataclass(kw_only=True)
 class Basics:
-    """What each handler may use."""
+    """The parts of the node that every request handler may use."""
 
     config: NodeConfig
     clock: Clock
@@ -58,7 +58,7 @@ class Basics:
 
 @dataclass(kw_only=True)
 class RecordServices(Basics):
-    """For requests to the partitions on this node."""
+    """The parts of the node for handlers that read or write its partitions."""
 
     replicas: Replicas
     writes: Writes
@@ -74,14 +74,14 @@ class RecordServices(Basics):
 
 @dataclass(kw_only=True)
 class ShareServices(RecordServices):
-    """For requests about the deliveries of share groups."""
+    """The parts of the node for handlers that deliver records to share groups."""
 
     shares: Shares
 
 
 @dataclass(kw_only=True)
 class CoordinatorServices(Basics):
-    """For requests about groups and transactions."""
+    """The parts of the node for handlers of group and transaction requests."""
 
     groups: GroupCoordinator
     transactions: TransactionCoordinator
@@ -92,7 +92,7 @@ class CoordinatorServices(Basics):
 
 @dataclass(kw_only=True)
 class ControllerServices(Basics):
-    """For requests that change the metadata or the quorum."""
+    """The parts of the node for handlers that change the metadata or the quorum."""
 
     controller: ControllerClient
     spread: ImageSpread
@@ -103,7 +103,7 @@ class ControllerServices(Basics):
 
 @dataclass(kw_only=True)
 class ConnectionServices(Basics):
-    """For requests about the client's own connection."""
+    """The parts of the node for handlers of requests about the client's own connection: versions, SASL and client metrics."""
 
     authenticator: Authenticator
     client_metrics: ClientMetrics
@@ -112,6 +112,6 @@ class ConnectionServices(Basics):
 
 @dataclass(kw_only=True)
 class Services(ShareServices, CoordinatorServices, ControllerServices, ConnectionServices):
-    """All groups, as the node assembles them."""
+    """All parts of the node that any request handler uses."""
 
     reporters: Sequence[Reporter]

@@ -42,11 +42,11 @@ BYTE_RATES: dict[int, str] = {PRODUCE: PRODUCER_BYTE_RATE, FETCH: CONSUMER_BYTE_
 
 
 class Overdrawn(Exception):
-    """A tenant is so far beyond its rate that a new connection is closed. The message is for the log."""
+    """Raised to close a new connection whose tenant is far beyond its byte rate. The message is for the log."""
 
 
 class Request(Protocol):
-    """As much of a `Call` as quotas concern."""
+    """The fields of a `Call` that decide which quota applies: the client and its client id."""
 
     @property
     def client(self) -> Client: ...
@@ -57,7 +57,7 @@ class Request(Protocol):
 
 @dataclass(slots=True)
 class TenantRate:
-    """What the users of one tenant have used of one quota on this node."""
+    """The limit and the usage of one quota that the users of one tenant share on this node."""
 
     reserve: Reserve
     limit: int | None = None
@@ -66,10 +66,13 @@ class TenantRate:
 
 
 class Throttling:
-    """Owned by the node. `is_on` is all that a request costs in a cluster without quotas."""
+    """Tracks what clients and tenants use of their quotas, and computes how long each client must pause.
+
+    Owned by the node. In a cluster without quotas, a request pays only for a test of `is_on`.
+    """
 
     def __init__(self, clock: Clock) -> None:
-        """The clock measures the time of handlers."""
+        """Start without quotas. `clock` measures the time that handlers take."""
         self.is_on = False
         self.throttled_s: defaultdict[str, float] = defaultdict(float)  # by quota
         self._clock = clock
@@ -85,7 +88,10 @@ class Throttling:
         self.is_on = bool(image.access.quotas or self._of_users)
 
     def _on_tenants(self, image: Image) -> None:
-        """What is left of a reserve stays, unless its limit changes: that is how an operator ends a long wait."""
+        """Rebuild the rates of the tenants from a new image.
+
+        A rate keeps its remaining reserve unless its limit changes. An operator can thus end a long wait by changing the limit.
+        """
         held, self.of_tenants, self._of_users = self.of_tenants, {}, {}
         for name, tenant in tenants_of(image).by_name.items():
             rates = {}
@@ -109,7 +115,9 @@ class Throttling:
             client.in_burst_until = max(client.in_burst_until, now + wait_s + BURST_S - SMOOTH_S)
 
     def _use(self, quota: str, call: Request, amount: float, wait_max_s: float = inf) -> float:
-        """The time after which the client is within its limit; 0 or less if it is."""
+        """Charge `amount` to the client's and its tenant's quota, and return the seconds until both are kept; 0 or less if they
+        are.
+        """
         limit = self._usage.limit(quota, call.client.principal.name, call.client_id or "")
         wait_s = self._use_of_tenant(quota, call.client, amount, wait_max_s) if self._of_users else -inf
         if limit is None:
@@ -117,6 +125,7 @@ class Throttling:
         return max(wait_s, self._usage.use(quota, limit, amount, asyncio.get_running_loop().time(), wait_max_s))
 
     def _use_of_tenant(self, quota: str, client: Client, amount: float, wait_max_s: float = inf) -> float:
+        """Charge `amount` to the quota of the client's tenant, and return the seconds to wait; -inf if there is no limit."""
         if (rates := self._of_users.get(client.principal.name)) is None:
             return -inf
         rate = rates[quota]
@@ -128,9 +137,10 @@ class Throttling:
         return wait_s
 
     def may_change_partitions(self, call: Request, count: int, *, is_strict: bool) -> bool:
-        """Count partitions that are created or deleted (KIP-599).
+        """Charge `count` created or deleted partitions to the mutation quota (KIP-599), and return whether the change may
+        proceed.
 
-        If too many were before, a strict client is refused. Other clients do not know this error, so that they only pause.
+        If the quota is already exceeded, a strict client is refused. Other clients do not know this error, so they only pause.
         """
         if not self.is_on:
             return True
@@ -144,7 +154,7 @@ class Throttling:
         return True
 
     def take_back_partitions(self, call: Request, count: int) -> None:
-        """The controller has refused partitions that were counted. The client pauses only for what remains."""
+        """Refund the mutation quota for `count` partitions that the controller has refused, and shorten the client's pause."""
         if not (self.is_on and count):
             return
         self._use(CONTROLLER_MUTATION_RATE, call, -count)
@@ -153,7 +163,9 @@ class Throttling:
         call.client.in_burst_until = min(call.client.in_burst_until, until + BURST_S)
 
     def wait_of_connection(self, address: str) -> float:
-        """Count a new connection. If there are too many, returns the time for which it should be held before it is closed."""
+        """Charge a new connection to the rate of its address, and return the seconds to hold it before closing it; 0 to accept
+        it.
+        """
         if not self.is_on:
             return 0.0
         limit = self._usage.limit(CONNECTION_CREATION_RATE, address)
@@ -167,7 +179,7 @@ class Throttling:
         return wait_s
 
     def fetch_bytes_max(self, call: Request, most: int) -> int:
-        """The size that a response may have. A larger one would exceed the quota even if the client fetched nothing before."""
+        """Return the size limit for a fetch response: `most`, reduced to the burst that the client's byte quotas allow."""
         if not self.is_on:
             return most
         limit = self._usage.limit(CONSUMER_BYTE_RATE, call.client.principal.name, call.client_id or "")
@@ -178,9 +190,9 @@ class Throttling:
     # --- around the handler of a request
 
     def handle(self, api_key: int, call: Request, size: int, handler: Callable[[], Any]) -> Any:
-        """What the handler returns, with the time for which the client should pause. `size`: that of the request.
+        """Call a request's handler, charge the client's quotas, and return the handler's result with the throttle time added.
 
-        Raises Overdrawn.
+        `size` is the size of the request in bytes. Raises Overdrawn.
         """
         client = call.client
         if api_key in BYTE_RATES and BYTE_RATES[api_key] not in client.used_rates:
@@ -207,6 +219,7 @@ class Throttling:
         return self._charged(api_key, call, result.spent_s, body)
 
     def _charged(self, api_key: int, call: Request, spent_s: float, body: Any) -> Any:
+        """Charge the fetched bytes and the handler's time to the client's quotas, and return the body with the throttle time."""
         if isinstance(body, FetchResponse):
             self.charge(CONSUMER_BYTE_RATE, call, _size_of(body))
         self.charge(REQUEST_PERCENTAGE, call, 100 * spent_s, wait_max_s=PAUSE_FOR_TIME_MAX_S)
@@ -242,12 +255,13 @@ class Metered:
 
 
 def rates_of(image: Image) -> list[tuple[str, str, int]]:
-    """Each rate of each tenant."""
+    """Return (tenant name, quota name, limit) for each rate limit of each tenant."""
     tenants = tenants_of(image).by_name.values()
     return [(tenant.name, quota, tenant.numbers[quota]) for tenant in tenants for quota in RATES if quota in tenant.numbers]
 
 
 async def _after(wait_s: float, handler: Callable[[], Any]) -> Any:
+    """Sleep for `wait_s`, then call the handler and return its result."""
     await sleep(wait_s)
     result = handler()
     return await result if isinstance(result, Awaitable) else result
@@ -258,6 +272,7 @@ async def _awaited(result: Awaitable[Any]) -> Any:
 
 
 def _size_of(response: FetchResponse) -> int:
+    """Return the number of record bytes in a fetch response."""
     return sum(len(piece) for topic in response.topics for partition in topic.partitions for piece in partition.records)
 
 

@@ -1,6 +1,6 @@
 """The partitions that one consumer fetches again and again, and which of them may have changed since they were last read.
 
-The partitions wake it when more can be read, so a consumer of a thousand partitions costs only as much as its busy ones.
+A partition reports when more can be read from it, so a consumer of a thousand partitions costs only as much as its busy ones.
 """
 
 from collections.abc import Callable
@@ -23,9 +23,9 @@ class WantedPartition:
 
     topic: str | None  # None if the request names the topic by its id
     topic_id: UUID
-    wanted: FetchPartition
-    sent: Offsets = UNSENT
-    watched: TopicPartition | None = None  # an id gets its name when the topic is known here
+    wanted: FetchPartition  # as last requested: the fetch offset and the limits
+    sent: Offsets = UNSENT  # what the last response of a fetch session reported
+    watched: TopicPartition | None = None  # the partition whose changes are subscribed; None until it is first read
     owner: "WatchedPartitions | None" = None
 
     @property
@@ -33,13 +33,19 @@ class WantedPartition:
         return self.topic, self.topic_id.int, self.wanted.partition
 
     def wake(self) -> None:
-        """The partition may have changed: more to read, another log start, another role. It may be called too often."""
+        """Notify the owner that the partition may have new records, another log start or another role.
+
+        Extra calls are harmless.
+        """
         if self.owner is not None:
             self.owner.on_change(self)
 
 
 class WatchedPartitions:
-    """What a fetch session and the last fetch of a connection have in common. Its owner closes it."""
+    """The set of partitions that one consumer fetches repeatedly, which tracks those that must be read again.
+
+    It is the base class of `FetchSession` and `LastFetch`. Its owner closes it.
+    """
 
     def __init__(self, watches: ReadWaits) -> None:
         self.is_open = True
@@ -47,31 +53,34 @@ class WatchedPartitions:
         self._watches = watches
         self._acls: object = None  # those by which the client was last permitted to read
         self._partitions: dict[Key, WantedPartition] = {}
-        self._changed: dict[WantedPartition, None] = {}
+        self._changed: dict[WantedPartition, None] = {}  # those of _partitions that the next fetch must read, in order
 
     def __len__(self) -> int:
         return len(self._partitions)
 
     def watch(self, item: WantedPartition, tp: TopicPartition) -> None:
-        """Subscribe to the partition by its name, in the same turn in which it is read, so that no change is missed."""
+        """Subscribe to the changes of partition `tp` for `item`.
+
+        Call this in the same turn as the read, so that no change is missed.
+        """
         if item.watched != tp and self.is_open and item.owner is self:
             self._unwatch(item)
             self._watches.add((tp,), item.wake)
             item.watched = tp
 
     def on_change(self, item: WantedPartition) -> None:
-        """The partition may have changed."""
+        """Mark a partition to be read again, and wake the waiting fetch."""
         self._changed[item] = None
         self._call()
 
     def on_acls(self, acls: object) -> None:
-        """If they have changed, read each partition again: the client may have lost the permission for one."""
+        """Mark all partitions to be read again if the ACLs have changed, because the client may have lost a permission."""
         if acls is not self._acls:
             self._acls = acls
             self._changed.update(dict.fromkeys(self._partitions.values()))
 
     def subscribe(self, callback: Callable[[], None]) -> None:
-        """Call this when a partition may have changed. One request waits at a time."""
+        """Set the callback that wakes the waiting fetch when a partition may have changed. It replaces the previous one."""
         self._on_change = callback
 
     def unsubscribe(self, callback: Callable[[], None]) -> None:
@@ -85,7 +94,7 @@ class WatchedPartitions:
         self._call()
 
     def _put(self, item: WantedPartition) -> WantedPartition:
-        """Add a partition, or update the one that is known. Returns the one that is kept."""
+        """Add a partition or update its existing entry, mark it to be read, and return the entry."""
         known = self._partitions.setdefault(item.key, item)
         known.owner, known.wanted = self, item.wanted
         self._changed[known] = None
@@ -99,6 +108,7 @@ class WatchedPartitions:
             self._unwatch(item)
 
     def _call(self) -> None:
+        """Wake the fetch that waits, if there is one."""
         if self._on_change is not None:
             self._on_change()
 

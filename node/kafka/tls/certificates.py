@@ -38,10 +38,13 @@ TRUSTED, INTERMEDIATE = "(trusted authority)", "(intermediate authority)"  # the
 
 
 class Certificates:
-    """Owned by the node's process."""
+    """The TLS certificates of a node, for Kafka clients, HTTP and other nodes. It reloads them, and warns of problems.
+
+    Owned by the node's process.
+    """
 
     def __init__(self, config: NodeConfig) -> None:
-        """Raises ConfigError if a file cannot be used."""
+        """Load and check all configured certificates. Raises ConfigError if a file cannot be used."""
         self.of_listeners = {one.name: context_of_listener(config, one) for one in config.listeners if one.protocol.uses_tls}
         self._config = config
         # HTTP only requests a certificate: health checks have none, and other clients have a password or a token.
@@ -57,6 +60,7 @@ class Certificates:
 
     @property
     def all(self) -> list[Renewed[Any]]:
+        """The reloadable TLS contexts and credentials of the Kafka listeners, the HTTP port and the node itself."""
         return [*self.of_listeners.values(), *(one for one in (self.of_http, self.of_node) if one is not None)]
 
     def refresh(self) -> None:
@@ -72,12 +76,15 @@ class Certificates:
         self._log_problems()
 
     def _check_for_nodes(self, new: PeerCredentials, *, before: PeerCredentials) -> None:
-        """Raises ConfigError. Credentials that fail the check themselves are not worth keeping."""
+        """Raise ConfigError if other nodes would refuse the new credentials, unless they would refuse the previous ones, too."""
         if (fault := _peer_fault(self._config, new)) and not _peer_fault(self._config, before):
             raise ConfigError(fault)
 
     def _accept_for_clients(self) -> None:
-        """Raises ConfigError if the new certificate has a fault that the one in use does not have."""
+        """Record a renewed certificate for clients as the one in use.
+
+        Raises ConfigError if it has a fault that the old one lacks.
+        """
         file, chain, hosts = self._config.tls_certificate_file, _chain_for_clients(self._config), self._hosts.values()
         if chain and self._chain and chain != self._chain:
             if faults := _client_faults(chain[0], hosts) - _client_faults(self._chain[0], hosts):
@@ -88,19 +95,22 @@ class Certificates:
         self._chain = chain
 
     def _log_peer_fault(self) -> None:
-        """The node still runs: it may be alone, or the other nodes may trust other CAs."""
+        """Log a warning if other nodes would refuse this node's certificate.
+
+        The node still runs: it may be alone, or the other nodes may trust other CAs.
+        """
         if self.of_node is not None and (fault := _peer_fault(self._config, self.of_node.value)):
             logger.warning("%s", fault)
 
     def _log_problems(self) -> None:
-        """Each of them once, until it is solved."""
+        """Log a warning for each expiring certificate and missing host name, once for as long as the problem lasts."""
         problems = frozenset(text for text in (self._expiry_warning(), *self._missing_hosts()) if text)
         for text in sorted(problems - self._logged):
             logger.warning("%s", text)
         self._logged = problems
 
     def _missing_hosts(self) -> Iterator[str]:
-        """Listeners whose clients will refuse the certificate, because they connect to a name that it does not have."""
+        """Yield a warning for each TLS listener whose advertised host is not named in the certificate."""
         with suppress(OSError, ValueError):
             certificate = _read(self._config.tls_certificate_file)[0] if self._hosts else None
             for listener, host in self._hosts.items():
@@ -108,15 +118,19 @@ class Certificates:
                     yield f"clients of the listener {listener} connect to {host}, which the certificate for clients does not name"
 
     def expiries(self) -> dict[str, float]:
+        """Return the Unix time at which each certificate file expires, by its use."""
         return read_expiries(certificate_files(self._config))
 
     def warning(self) -> str | None:
-        """Includes a refused renewal, because the expiries are those of the files."""
+        """Return a warning about certificates that expire soon and about refused renewals; None if there are none.
+
+        A refused renewal is included because the expiries are read from the files, not from the certificates in use.
+        """
         refusal = REFUSED if any(one.has_refused_files for one in self.all) else None
         return "; ".join(filter(None, (refusal, self._expiry_warning()))) or None
 
     def _expiry_warning(self) -> str | None:
-        """All certificates that expire soon, so that an old authority in a bundle does not hide the others."""
+        """Return a text that names all certificates that expire soon, or None. An old CA in a bundle thus hides no other one."""
         now = time.time()
         texts = [
             f"the certificate for {use} {'expires' if at > now else 'expired'} on {datetime.fromtimestamp(at, UTC):%Y-%m-%d}"
@@ -125,13 +139,17 @@ class Certificates:
         return "; ".join(texts) or None
 
     async def watch(self) -> None:
+        """Reload changed certificate files every CHECK_S, until cancelled."""
         while True:
             await sleep(CHECK_S)
             self.refresh()
 
 
 def check_existing_certificates(config: NodeConfig) -> None:
-    """Raises ConfigError if this node, other nodes or clients would refuse a certificate. Missing ones are skipped."""
+    """Check the configured certificates, and raise ConfigError if this node, other nodes or clients would refuse one.
+
+    Missing files are skipped.
+    """
     if config.certs_dir and _peer_file(config).exists() and (fault := _peer_fault(config, _between_nodes(config).value)):
         raise ConfigError(fault)
     listeners = [one for one in config.listeners if one.protocol.uses_tls]
@@ -143,16 +161,18 @@ def check_existing_certificates(config: NodeConfig) -> None:
 
 
 def _peer_file(config: NodeConfig) -> Path:
+    """Return the path of the certificate that this node shows to other nodes."""
     return Path(config.certs_dir, f"{certificate_name(config.certs_dir, config.node_id)}.pem")
 
 
 def _peer_fault(config: NodeConfig, credentials: PeerCredentials) -> str | None:
+    """Return why other nodes would refuse these credentials in a TLS handshake; None if they would accept them."""
     fault = handshake_fault(credentials, node_name(config.node_id))
     return fault and f"other nodes would refuse {_peer_file(config)}: {fault}"
 
 
 def _chain_for_clients(config: NodeConfig) -> list["x509.Certificate"]:
-    """Empty if there is none, or if it cannot be read."""
+    """Read the certificate chain that the node shows to clients. The list is empty if there is none, or if it cannot be read."""
     try:
         return _read(config.tls_certificate_file) if config.tls_certificate_file else []
     except (OSError, ValueError):
@@ -160,7 +180,7 @@ def _chain_for_clients(config: NodeConfig) -> list["x509.Certificate"]:
 
 
 def _client_faults(certificate: "x509.Certificate", hosts: Iterable[str]) -> set[str]:
-    """Why clients would refuse a certificate even if they trust its CA."""
+    """Return the reasons why clients would refuse a certificate even if they trust its CA."""
     from cryptography import x509
 
     faults, now = set[str](), datetime.now(UTC)
@@ -181,7 +201,7 @@ def _refusal_by_clients(file: str, faults: Iterable[str]) -> str:
 
 
 def certificate_files(config: NodeConfig) -> dict[str, str]:
-    """The paths of the node's certificates, and of the authorities that it trusts, by their use."""
+    """Return the paths of the node's certificates, and of the CAs that it trusts, by their use."""
     files = {}
     if config.http_tls or any(one.protocol.uses_tls for one in config.listeners):
         files["clients"] = config.tls_certificate_file
@@ -194,7 +214,7 @@ def certificate_files(config: NodeConfig) -> dict[str, str]:
 
 
 def read_expiries(files: Mapping[str, str]) -> dict[str, float]:
-    """By use, the Unix time of the first expiry. A file that cannot be read has none."""
+    """Read certificate files, and return the Unix time of the first expiry for each use. Unreadable files are skipped."""
     found = {}
     for use, file in files.items():
         with suppress(OSError, ValueError):
@@ -207,7 +227,10 @@ def read_expiries(files: Mapping[str, str]) -> dict[str, float]:
 
 
 def _first_expiry(authorities: Sequence["x509.Certificate"]) -> float:
-    """An authority that was renewed with the same name and key is valid as long as its latest certificate."""
+    """Return the Unix time at which the first of these CAs expires.
+
+    A CA that was renewed with the same name and key is valid as long as its latest certificate.
+    """
     latest = {}
     for one in sorted(authorities, key=lambda one: one.not_valid_after_utc):
         latest[one.subject, _key_of(one)] = one.not_valid_after_utc
@@ -215,6 +238,7 @@ def _first_expiry(authorities: Sequence["x509.Certificate"]) -> float:
 
 
 def _key_of(certificate: "x509.Certificate") -> bytes:
+    """Return bytes that identify a certificate's public key, or its signature if the key cannot be read."""
     from cryptography.exceptions import UnsupportedAlgorithm
     from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
@@ -225,7 +249,7 @@ def _key_of(certificate: "x509.Certificate") -> bytes:
 
 
 def _read(file: str) -> list["x509.Certificate"]:
-    """At least one. Raises OSError or ValueError."""
+    """Read the certificates of a PEM file, which has at least one. Raises OSError or ValueError."""
     from cryptography import x509  # only for a node with certificates, which reads them at its start
 
     return x509.load_pem_x509_certificates(Path(file).read_bytes())
@@ -247,6 +271,8 @@ def is_for_host(certificate: "x509.Certificate", host: str) -> bool:
 
 
 def _between_nodes(config: NodeConfig) -> Renewed[PeerCredentials]:
+    """Load and check the credentials for TLS between nodes, in a form that can be reloaded. Raises ConfigError."""
+
     def read() -> PeerCredentials:
         try:
             credentials = PeerCredentials.read(config.certs_dir, config.node_id)

@@ -33,18 +33,18 @@ FAILURES = {  # OpenSSL's reasons
 
 
 def context_of_listener(config: NodeConfig, listener: ListenerConfig) -> Renewed[ssl.SSLContext]:
-    """Raises ConfigError."""
+    """Create the reloadable TLS context of a Kafka listener. Raises ConfigError."""
     return renewed_context(config, f"TLS of the listener {listener.name}", config.client_auth(listener))
 
 
 def renewed_context(config: NodeConfig, name: str, client_auth: ssl.VerifyMode = ssl.CERT_NONE) -> Renewed[ssl.SSLContext]:
-    """Raises ConfigError."""
+    """Create a server TLS context that can be reloaded when its certificate files change. Raises ConfigError."""
     files = [file for file in (config.tls_certificate_file, config.tls_key_file, config.tls_ca_file) if file]
     return Renewed(name, files, lambda: server_context(config, client_auth))
 
 
 def server_context(config: NodeConfig, client_auth: ssl.VerifyMode) -> ssl.SSLContext:
-    """From the present files. Raises ConfigError."""
+    """Build a server TLS context from the configured certificate, key and CA files. Raises ConfigError."""
     context = AlertingContext(ssl.PROTOCOL_TLS_SERVER)
     context.minimum_version = ssl.TLSVersion.TLSv1_2
     context.options |= ssl.OP_NO_RENEGOTIATION
@@ -66,7 +66,7 @@ def server_context(config: NodeConfig, client_auth: ssl.VerifyMode) -> ssl.SSLCo
 
 
 def _check_pem(setting: str, file: str, mark: str) -> None:
-    """Raises ConfigError. OpenSSL does not say which of two files it means."""
+    """Raise ConfigError if a file is unreadable or lacks the expected PEM label. OpenSSL would not say which file is wrong."""
     with _explained(f"{setting} {file}"):
         content = Path(file).read_bytes()
     if mark.encode() not in content:
@@ -74,7 +74,10 @@ def _check_pem(setting: str, file: str, mark: str) -> None:
 
 
 def _check_order(certificate: str, key: str) -> None:
-    """Raises ConfigError if the key is that of a later certificate of the chain. OpenSSL reports all other faults."""
+    """Raise ConfigError if the key belongs to a certificate of the chain other than the first.
+
+    OpenSSL reports all other faults.
+    """
     from cryptography import x509
     from cryptography.exceptions import UnsupportedAlgorithm
     from cryptography.hazmat.primitives.serialization import load_pem_private_key
@@ -93,7 +96,10 @@ def _check_order(certificate: str, key: str) -> None:
 
 @contextmanager
 def _lines_checked(**files: str) -> Iterator[None]:
-    """OpenSSL refuses or silently skips a block whose marks are indented or joined. Name the line in the error, or log it."""
+    """Report misplaced BEGIN and END lines of PEM files: as the cause of a ConfigError in the block, or else as a warning.
+
+    OpenSSL refuses or silently skips a certificate if these lines are indented or joined.
+    """
     faults = "; ".join(fault for setting, file in files.items() for fault in _misplaced_mark(setting, file))
     try:
         yield
@@ -106,6 +112,7 @@ def _lines_checked(**files: str) -> Iterator[None]:
 
 
 def _misplaced_mark(setting: str, file: str) -> Iterator[str]:
+    """Yield a message for the first BEGIN or END of a PEM file that is indented or shares its line."""
     with suppress(OSError):
         for number, line in enumerate(Path(file).read_bytes().split(b"\n"), 1):
             text = line.removeprefix(codecs.BOM_UTF8).rstrip()
@@ -116,6 +123,7 @@ def _misplaced_mark(setting: str, file: str) -> Iterator[str]:
 
 @contextmanager
 def _explained(files: str) -> Iterator[None]:
+    """Turn an OSError or SSLError in the block into a ConfigError that names the files."""
     try:
         yield
     except OSError as error:  # of OpenSSL, too
@@ -124,11 +132,15 @@ def _explained(files: str) -> Iterator[None]:
 
 
 def _refuse_password() -> str:
+    """Raise ConfigError. OpenSSL calls this for the password of an encrypted key."""
     raise ConfigError("the key in tls_key_file has a password; a node can read keys without a password only")
 
 
 def proven_principal(certificate: bytes | None, rules: Sequence[Rule]) -> Principal:
-    """Of a verified client certificate in DER. Raises ValueError if the rules give it no name."""
+    """Return the principal that the mapping rules derive from a verified client certificate (DER).
+
+    A client without a certificate is ANONYMOUS. Raises ValueError if the rules give no name.
+    """
     if certificate is None:
         return ANONYMOUS
     subject = subject_name(certificate)
@@ -139,7 +151,7 @@ def proven_principal(certificate: bytes | None, rules: Sequence[Rule]) -> Princi
 
 
 def failure_of(error: OSError) -> str:
-    """Why a handshake failed, for the log."""
+    """Explain in words why a TLS handshake failed, for the log."""
     if isinstance(error, ssl.SSLCertVerificationError):
         return f"its certificate is not valid: {error.verify_message}"
     if isinstance(error, ssl.SSLError):

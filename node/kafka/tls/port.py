@@ -36,7 +36,10 @@ ACCEPT_PAUSE_S = 0.5  # after the system has refused a connection, for example b
 
 
 class TlsPort:
-    """Owned by the listeners of a node. `make_connection` returns the protocol of a client whose handshake has succeeded."""
+    """A listening socket for Kafka clients with TLS, which accepts them and runs their handshakes.
+
+    Owned by `KafkaListeners`. `make_connection` returns the protocol of a client whose handshake has succeeded.
+    """
 
     def __init__(
         self,
@@ -48,7 +51,7 @@ class TlsPort:
         make_connection: Callable[[], KafkaConnection],
         report: Callable[[Client, str, str, str | None], None],
     ) -> None:
-        """`report` is that of `Authenticator`."""
+        """Start to accept clients on `bound`. `report` is `Authenticator.report`."""
         self.context = context
         self.rules = rules
         self.clients = clients
@@ -62,7 +65,7 @@ class TlsPort:
         self._accepting = tasks.spawn(self._accept(), "accept TLS clients")
 
     async def close(self) -> None:
-        """Connections stay; their owner closes them."""
+        """Stop accepting clients, and cancel unfinished handshakes. Established connections stay open."""
         await cancelled(self._accepting)
         self._socket.close()
         for handshake in list(self._handshakes):
@@ -81,6 +84,7 @@ class TlsPort:
             await sleep(0)  # many clients may connect at once
 
     def _begin(self, accepted: socket.socket, host: str) -> None:
+        """Start the handshake of an accepted client. If too many are unfinished, refuse the oldest."""
         if len(self._handshakes) >= HANDSHAKES_MAX:
             # An honest client needs milliseconds, so the oldest one is the most suspicious.
             next(iter(self._handshakes)).refuse(f"{HANDSHAKES_MAX} clients have not finished their TLS handshake")
@@ -99,7 +103,7 @@ class TlsPort:
 
 
 class Handshake(asyncio.Protocol):
-    """A client that has not proved anything yet. Implements `Connection` for `Clients`."""
+    """A client's connection during its TLS handshake. It implements `Connection`, so that `Clients` counts and limits it."""
 
     is_waiting = False
 
@@ -113,7 +117,7 @@ class Handshake(asyncio.Protocol):
         self._has_failed = False
 
     async def run(self) -> None:
-        """Ends when the handshake has succeeded or failed."""
+        """Register the client with `Clients` and perform its TLS handshake. A failure is logged, and closes the socket."""
         clients = self._port.clients
         clients.enter(self)
         try:
@@ -153,11 +157,12 @@ class Handshake(asyncio.Protocol):
         )
 
     def _on_alert(self, error: SSLError) -> None:
+        """Report a failed handshake, and close the connection after the client has had time to read the TLS alert."""
         self._fail(failure_of(error), is_proof=True)
         asyncio.get_running_loop().call_later(ALERT_TIMEOUT_S, self.close)
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        """The handshake has succeeded."""
+        """Derive the client's principal after a successful handshake, and hand the transport to a new `KafkaConnection`."""
         transport = cast(asyncio.Transport, transport)
         try:
             certificate = transport.get_extra_info("ssl_object").getpeercert(binary_form=True)
@@ -175,7 +180,10 @@ class Handshake(asyncio.Protocol):
             self._port.report(connection.client, MECHANISM, principal.name, None)
 
     def _fail(self, reason: str, *, is_proof: bool) -> None:
-        """`is_proof`: the client has tried to prove who it is. Others only check whether the port is open."""
+        """Log a failed handshake, once. With `is_proof`, also report it as a failed authentication.
+
+        `is_proof` means that the client has tried to prove its identity. Other clients only check whether the port is open.
+        """
         if self._has_failed:
             return
         self._has_failed = True
@@ -186,7 +194,7 @@ class Handshake(asyncio.Protocol):
     # --- as Clients sees it
 
     def account_answers(self) -> None:
-        """There are none."""
+        """Do nothing: a handshake has no responses to count."""
 
     def refuse(self, reason: object) -> None:
         self._port.clients.log_refusal(self.client.host, reason)
