@@ -32,6 +32,8 @@ COMMANDS = {
 
 
 class _NodeProgram(click.Group):
+    """The command group of the node program, which imports the module of a command only when it is needed."""
+
     def list_commands(self, ctx: click.Context) -> list[str]:
         return list(COMMANDS)
 

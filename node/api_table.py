@@ -11,6 +11,7 @@ from .kafka.api import AnyApi
 
 
 def _collected() -> dict[int, AnyApi]:
+    """Import each module of `handlers/`, and return their `API` declarations by API key."""
     names = [module.name for module in iter_modules(handlers.__path__, f"{handlers.__name__}.") if not module.ispkg]
     table: dict[int, AnyApi] = {}
     for api in [import_module(name).API for name in names]:

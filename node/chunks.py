@@ -11,9 +11,9 @@ PAUSE_S = 0.001  # between two parts: for the node's other threads, and for the 
 
 
 class InParts(AsyncIterator[list[T]]):
-    """For `async for`: lists of at most `size` items, with a pause between them. Anything may change during a pause.
+    """An async iterator over lists of at most `size` items, with a pause between them. Anything may change during a pause.
 
-    This is a class because a generator that is left half way would be closed by the garbage collector, at no certain time.
+    It is a class because an abandoned generator would be closed by the garbage collector, at an unpredictable time.
     """
 
     def __init__(self, items: Iterable[T], size: int) -> None:

@@ -11,7 +11,7 @@ LISTENERS = {"kafka_listen": "Kafka clients", "peer_listen": "other nodes", "htt
 
 
 def check_listeners(config: NodeConfig) -> None:
-    """Raises ConfigError if a port is taken, before the node takes part in the cluster."""
+    """Check that each configured port is distinct and can be bound, before the node joins the cluster. Raises ConfigError."""
     addresses: dict[Address, str] = {}
     used = [("kafka_listen", listener.listen) for listener in config.listeners]
     used += [(name, parse_address(name, getattr(config, name))) for name in ("peer_listen", "http_listen")]
@@ -24,13 +24,13 @@ def check_listeners(config: NodeConfig) -> None:
 
 
 def addresses_of(host: str) -> list[str]:
-    """All that a name stands for: `localhost` may be 127.0.0.1 and ::1. Raises OSError."""
+    """Resolve a host name to all its IP addresses: `localhost` may be 127.0.0.1 and ::1. Raises OSError."""
     found = socket.getaddrinfo(host, None, type=socket.SOCK_STREAM)
     return list(dict.fromkeys(str(place[0]) for *_, place in found))
 
 
 def listening_socket(name: str, address: Address) -> socket.socket:
-    """A socket that is bound to the address that the setting `name` gives. Raises ConfigError."""
+    """Create a TCP socket that is bound to `address`. Raises a ConfigError that names the setting `name`."""
     with explained(name, address):
         family, _, _, _, place = socket.getaddrinfo(address.host, address.port, type=socket.SOCK_STREAM)[0]
         bound = socket.socket(family, socket.SOCK_STREAM)
@@ -45,7 +45,7 @@ def listening_socket(name: str, address: Address) -> socket.socket:
 
 @contextmanager
 def explained(name: str, address: Address) -> Iterator[None]:
-    """Turns the system's refusal to listen into a ConfigError that names the setting and says what can be done."""
+    """Turn an OSError from opening a port in the block into a ConfigError that names the setting and a remedy."""
     try:
         yield
     except OSError as error:
@@ -53,6 +53,7 @@ def explained(name: str, address: Address) -> Iterator[None]:
 
 
 def _reason(error: OSError, address: Address) -> str:
+    """Explain why an address cannot be bound and what to do, as the end of an error message."""
     match error.errno:
         case errno.EADDRINUSE:
             return f"and port {address.port} is taken: stop the program that has it, or set another port"

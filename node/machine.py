@@ -16,7 +16,10 @@ from .compaction.cleaner import Cleaner
 
 @dataclass(frozen=True, slots=True)
 class Host:
-    """The machine that a node runs on. Its creator closes it, after the node has stopped."""
+    """The resources of the machine that a node uses: clock, disk, store, network, randomness and threads.
+
+    Its creator closes it, after the node has stopped.
+    """
 
     clock: Clock
     disk: Disk
@@ -26,8 +29,8 @@ class Host:
     make_worker: Callable[[str], Worker]
     make_driver: Callable[..., QuorumDriver]  # with the arguments of QuorumDriver
     make_cleaner: Callable[[], Cleaner] | None = None  # None: the node compacts on its own loop
-    volume: Callable[[], Volume] = Volume  # where the data are
-    levels: Levels = SUPPORTED  # fewer of a node that the simulator takes for an older one
+    volume: Callable[[], Volume] = Volume  # measures the file system of the data directory
+    levels: Levels = SUPPORTED  # the simulator passes fewer to imitate an older node
     object_store: ObjectStore | None = None  # that of `remote_storage_url`
     dial: Dial = dial_tcp  # to the sources of mirrors
     cpu_waited_s: Callable[[], float | None] = lambda: None  # by the event loop, so far; None if the machine does not count it

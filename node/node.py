@@ -116,7 +116,10 @@ ISR_CHECK_S, QUORUM_CHECK_S, SPACE_CHECK_S = 0.1, 0.2, 1.0
 
 
 class Node:
-    """Lives from `start` to `stop`. `on_fatal` is called once if the node must not go on: the owner ends the process."""
+    """One broker of the cluster, which assembles all its parts from a configuration and a host, and starts and stops them.
+
+    `on_fatal` is called once if the node must not continue. The owner then ends the process.
+    """
 
     def __init__(self, config: NodeConfig, host: Host, *, on_fatal: Callable[[BaseException], None]) -> None:
         identity = read_identity(host.store)
@@ -179,14 +182,17 @@ class Node:
         self.cluster.subscribe(self.kafka.on_image)
 
     def feature(self, kind: type[F]) -> F:
+        """Return this node's instance of the feature class `kind`."""
         return next(one for one in self.features if isinstance(one, kind))
 
     # --- assembling
 
     def _deliver(self, call: Callable[[], None]) -> None:
+        """Schedule a call on the node's event loop. Safe to call from the quorum's thread."""
         self._loop.call_soon_threadsafe(call)
 
     def _make_quorum(self) -> ActiveController:
+        """Assemble this node's member of the metadata quorum and its controller, and return the controller."""
         config, host = self.config, self.host
         events = QuorumEvents(
             self.cluster, self._deliver, activate=self._activate, deactivate=self._deactivate, on_voters=self.addresses.on_voters
@@ -384,7 +390,10 @@ class Node:
         )
 
     def _make_provider_keys(self) -> "ProviderKeys":
-        """Only a node that accepts tokens loads their libraries, and it does so during its start."""
+        """Create the cache of the identity provider's keys.
+
+        Its libraries are imported here, so that only nodes with OAuth load them.
+        """
         from .kafka.provider_keys import ProviderKeys
 
         return ProviderKeys(self.config.oauth_keys, self.config.token_rules, self.host.make_worker("provider keys"))
@@ -412,7 +421,10 @@ class Node:
     # --- running
 
     async def start(self) -> None:
-        """Take part in the cluster. The peers' port must be open already or open right after; the Kafka port opens here."""
+        """Recover the files, join the cluster, and start the background tasks and the features.
+
+        The caller opens the ports: the one for peers before this or right after it, and the Kafka ports after `registered`.
+        """
         self._recover_files()
         self.addresses.start()
         self.peers.serve_stream(REPLICATION, self.leader_side.serve)
@@ -444,7 +456,7 @@ class Node:
             feature.start()
 
     async def stop(self) -> None:
-        """A clean end: hand over, answer what can be answered, sync, checkpoint."""
+        """Shut down cleanly: hand over leadership, close the Kafka ports, stop all parts, and sync and checkpoint the logs."""
         for feature in self.features:
             await feature.prepare_stop()
         await self._hand_over()
@@ -474,11 +486,12 @@ class Node:
             await feature.close()
 
     def abandon(self) -> None:
-        """The start failed half way. The storage is closed next, so the quorum's thread must stop using it."""
+        """Stop the quorum's thread after a failed start, so that the storage can be closed."""
         if self.controller is not None:
             self.quorum.stop(timeout_s=5.0)
 
     def _recover_files(self) -> None:
+        """Repair the logs before they are opened: replay the journal, and copy what a failed sync may not have saved."""
         replayed = replay_journal(self.host.disk, self.host.store)
         if replayed.restored_bytes:
             logger.info("restored %d bytes of records from the journal", replayed.restored_bytes)
@@ -488,6 +501,7 @@ class Node:
             logger.warning("a sync failed before this start; copied what it may not have saved: %s", ", ".join(renewed))
 
     async def _hand_over(self) -> None:
+        """Move the leadership of this node's partitions, and of the quorum, to other nodes before a stop."""
         timeout_s = self.config.shutdown_timeout_ms / 1000
         if timeout_s and self.session.broker_epoch >= 0 and not await self._is_stop_granted(timeout_s):
             logger.warning(
@@ -498,7 +512,10 @@ class Node:
             await self.cluster.wait_for_change(1.0)
 
     async def _is_stop_granted(self, timeout_s: float) -> bool:
-        """Hand over all leadership. False if no controller responds in time, or none can."""
+        """Request that the controller move this node's leaderships.
+
+        Return False if no controller responds in time, or none can.
+        """
         async with beside(self.session.request_stop(timeout_s), "handover") as requested:
             while not requested.done():
                 await asyncio.wait({requested}, timeout=QUORUM_CHECK_S)
@@ -513,18 +530,18 @@ class Node:
         return 2 * (len(voters) - sum(refused)) <= len(voters)
 
     async def registered(self) -> None:
-        """Return when the image shows this process's own registration, because then it is current."""
+        """Wait until the image shows this process's own registration, which proves that the image is current."""
         while not await self.cluster.wait_until(lambda _image: self.replicas.is_registered, timeout_s=60.0):
             logger.warning("still waiting to be registered: is a majority of the voters up?")
 
     def not_ready(self) -> str | None:
-        """What this node lacks to be ready; None if nothing."""
+        """Return the reason why this node is not ready to serve; None if it is ready."""
         if self.controller is not None and (lack := self.quorum.status().lack) is not None:
             return lack
         return self.readiness.lack()
 
     async def _watch_space(self) -> None:
-        """Other programs may write to the disk, too, or delete files."""
+        """Measure the free disk space periodically, because other programs can change it."""
         while True:
             await sleep(SPACE_CHECK_S)
             self.space.check()
@@ -546,7 +563,7 @@ class Node:
         return [declaration.name for feature in self.features for declaration in feature.state_in(partition)]
 
     def _on_image(self, image: Image, records: tuple[Record, ...] | None) -> None:
-        """On the quorum's thread if there is one, on the loop of an observer."""
+        """Publish a new metadata image on the event loop. Called on the quorum's thread, or on the loop of an observer."""
         if self.has_quorum:
             self._deliver(lambda: self._publish(image, records))
         else:
@@ -571,7 +588,11 @@ class Node:
         self.controller.deactivate()
 
     def _send_clients_away(self) -> None:
-        """They would wait for a former leader that cannot name its successor. Without a connection, they ask other nodes."""
+        """Close all client connections, because this node's metadata is outdated.
+
+        Clients would otherwise wait for a former leader that cannot name its successor. Without a connection, they try other
+        nodes.
+        """
         for connection in list(self.clients.connections):
             connection.refuse(OUTDATED)
 
@@ -579,6 +600,7 @@ class Node:
         await self.observer.change_to(voter)
 
     async def _avoid(self, node_id: NodeId) -> None:
+        """Make an observer stop receiving its metadata from a slow node."""
         if self.controller is None:
             await self.observer.avoid(node_id)
 

@@ -54,7 +54,7 @@ EXIT_FATAL = 70  # EX_SOFTWARE: the storage failed or an invariant broke; what i
 
 
 def run_node(config: NodeConfig) -> int:
-    """Run a node until SIGTERM or SIGINT; the exit status."""
+    """Run a node until SIGTERM or SIGINT, and return the exit status."""
     started = time.monotonic()
     set_up_logging(config)
     tune_malloc()
@@ -63,7 +63,7 @@ def run_node(config: NodeConfig) -> int:
 
 
 async def _run(config: NodeConfig, started: float) -> int:
-    """The node's whole life in this process; returns the exit status."""
+    """Open and check the storage, ports and certificates, run the node until a signal stops it, and return the exit status."""
     stop = asyncio.Event()
     for number in (signal.SIGTERM, signal.SIGINT):
         asyncio.get_running_loop().add_signal_handler(number, stop.set)
@@ -98,6 +98,7 @@ async def _serve(
     stop: asyncio.Event,
     started: float,
 ) -> None:
+    """Start the node and its ports, serve until `stop` is set, and shut everything down."""
     credentials = None if certificates.of_node is None else certificates.of_node.value
     peers = GrpcPeers(cluster_id=config.cluster_id, node_id=config.node_id, credentials=credentials)
     if certificates.of_node is not None:
@@ -212,14 +213,14 @@ async def _open_to_clients(config: NodeConfig, node: Node, certificates: Certifi
 
 
 async def _first_of(wanted: Coroutine[Any, Any, Any], otherwise: Coroutine[Any, Any, Any]) -> bool:
-    """Wait for either; True if it was the wanted one."""
+    """Run two coroutines until one ends, and cancel the other. Return whether `wanted` has ended."""
     async with beside(wanted, "wanted") as first, beside(otherwise, "otherwise") as second:
         await asyncio.wait({first, second}, return_when=asyncio.FIRST_COMPLETED)
         return first.done()
 
 
 def _check_identity(store: RocksStore, config: NodeConfig) -> StorageIdentity:
-    """The storage must be formatted, for this node of this cluster. Raises StorageRefused."""
+    """Return the identity of the storage. Raises StorageRefused unless it was formatted for this node of this cluster."""
     identity = read_identity(store)
     if identity is None:
         raise _unformatted(config)
@@ -247,14 +248,17 @@ def _unformatted(config: NodeConfig) -> StorageRefused:
 
 
 def _end_refused(error: StorageRefused) -> None:
-    """For a node that is not registered, and has nothing to hand over."""
+    """Log the error and exit the process at once, with EXIT_REFUSED.
+
+    The node is not registered, so it has nothing to hand over.
+    """
     logger.error("%s", error)
     logging.shutdown()
     os._exit(EXIT_REFUSED)
 
 
 def _stop_at_once(error: BaseException) -> None:
-    """Fail-stop: no clean-up and no responses, because a client could learn of records that are not on the disk.
+    """Exit the process after a fatal error, without clean-up or responses: a client could learn of records that are not on disk.
 
     A node on an older copy of its disk starts again in the same process, as a node with another disk.
     """

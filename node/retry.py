@@ -1,5 +1,7 @@
-"""Trying again to reach another node, with tenacity. Without jitter: the other side is one node, not a crowd, and a simulated
-run must be the same each time."""
+"""Retry policies for calls to other nodes, built with tenacity.
+
+They have no jitter: the other side is a single node, and a simulated run must be the same each time.
+"""
 
 from collections.abc import Awaitable, Callable
 
@@ -12,7 +14,10 @@ from quorumlog.host.sleep import sleep
 def until_reached(
     *, first_pause_s: float, longest_pause_s: float, stop: Callable[[RetryCallState], bool] = lambda _: False
 ) -> AsyncRetrying:
-    """Call again after PeerGone, with pauses that double from the first to the longest. Raises PeerGone once `stop` says so."""
+    """Return a retry policy that repeats a call after PeerGone, with exponential backoff.
+
+    It raises the error once `stop` is true.
+    """
     return AsyncRetrying(
         retry=retry_if_exception_type(PeerGone),
         wait=wait_exponential(multiplier=first_pause_s, max=longest_pause_s),
@@ -25,12 +30,17 @@ def until_reached(
 def until_answered(
     errors: tuple[type[Exception], ...], *, pause_s: float, sleep: Callable[[float], Awaitable[None]]
 ) -> AsyncRetrying:
-    """Call again after any of these errors. `sleep(pause_s)` may return early, when trying again makes sense sooner."""
+    """Return a retry policy that repeats a call after any of `errors`, without limit and with a fixed pause.
+
+    `sleep(pause_s)` may return early if an earlier attempt makes sense.
+    """
     return AsyncRetrying(retry=retry_if_exception_type(errors), wait=wait_fixed(pause_s), sleep=sleep, reraise=True)
 
 
 def pause_after(failures: int, *, first_pause_s: float, longest_pause_s: float) -> float:
-    """The pauses of `until_reached`, for a caller with a loop or a timer of its own. `failures` counts from one."""
+    """Return the exponential backoff in seconds after `failures` failed attempts (from 1), for a caller with its own loop or
+    timer.
+    """
     state = RetryCallState(AsyncRetrying(), None, (), {})
     state.attempt_number = failures
     return wait_exponential(multiplier=first_pause_s, max=longest_pause_s)(state)

@@ -21,7 +21,7 @@ from quorumlog.wire.wording import counted
 
 CAUSES_MAX = 3
 Kind = tuple[str, str]
-"""A verb and what stands behind the number: ("leads", "more")."""
+"""The words before and after a number of partitions: ("leads", "more")."""
 
 CHANGES: dict[tuple[Role, Role], tuple[Kind, ...]] = {
     (Role.OFFLINE, Role.LEADER): (("leads", "more"),),
@@ -37,7 +37,10 @@ CHANGES: dict[tuple[Role, Role], tuple[Kind, ...]] = {
 
 
 class Summary:
-    """Lives for one change. `add` each partition's part in it, then `log`."""
+    """Collects the log messages of all partitions that one change affects, and logs them as one line.
+
+    Call `add` for each partition, and then `log`.
+    """
 
     def __init__(self, logger: logging.Logger) -> None:
         self._logger = logger
@@ -46,10 +49,11 @@ class Summary:
 
     @property
     def is_due(self) -> bool:
-        """There is something to log."""
+        """Whether there is something to log."""
         return bool(self._details)
 
     def add(self, kinds: Sequence[Kind], detail: str, *args: Any) -> None:
+        """Count one partition under each of `kinds`, and keep its detailed log message."""
         self._details.append((detail, args))
         self._counts.update(kinds)
 
@@ -72,7 +76,10 @@ class Summary:
 
 
 def cause_of(records: Sequence[Record] | None) -> str:
-    """The cause of a metadata change, apart from the partitions. None: the whole image, at the start or from a snapshot."""
+    """Describe for the log the changes of brokers and topics in these metadata records, such as "node 2 was fenced".
+
+    `records` is None for a whole image, at the start or from a snapshot.
+    """
     if records is None:
         return "as the cluster stands"
     causes: list[str] = []

@@ -1,6 +1,6 @@
-"""Background tasks. The error of each one reaches somebody, in one of two ways:
+"""Background tasks. No error of a task is lost, because each is started in one of two ways:
 
-    Tasks.spawn   lives as long as it likes; an error ends the node, because half a node is worse than none
+    Tasks.spawn   runs until it ends or its owner closes; an error stops the node, which must not run with a part missing
     beside        lives as long as the block that needs it; an error is raised at the end of the block
 
 `tests/packaging/test_background_tasks.py` names the few other places that may create a task.
@@ -19,7 +19,7 @@ T = TypeVar("T")
 
 
 class Tasks:
-    """Owned by the node; hands out tasks that are watched, and cancels what is left at the end."""
+    """A set of background tasks whose errors are fatal: they are passed to `on_fatal`. Closing it cancels the remaining tasks."""
 
     def __init__(self, on_fatal: OnFatal) -> None:
         self.on_fatal = on_fatal
@@ -49,7 +49,7 @@ class Tasks:
 
 @asynccontextmanager
 async def beside(work: Coroutine[Any, Any, T], name: str) -> AsyncIterator[asyncio.Task[T]]:
-    """Do `work` while the block runs, and cancel it afterwards. If it failed, its error is raised then."""
+    """Run `work` as a task while the block runs, and cancel it afterwards. If it failed, its error is raised then."""
     task = asyncio.get_running_loop().create_task(work, name=name)
     try:
         yield task

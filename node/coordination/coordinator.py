@@ -35,7 +35,10 @@ LedT = TypeVar("LedT", bound=LedShard[Any])
 
 
 class Coordinator(ABC, Generic[LedT]):
-    """Owned by the node; lives as long as it."""
+    """The base class of the group and transaction coordinators, which keeps a shard for each led partition of its topic.
+
+    It maps keys to shards, creates the internal topic on first use, and loads the shards. It lives as long as the node.
+    """
 
     def __init__(self, topic: NewTopic, config: NodeConfig, leading: Leading, controller: ControllerClient) -> None:
         self._topic, self._config, self._leading, self._controller = topic, config, leading, controller
@@ -47,13 +50,13 @@ class Coordinator(ABC, Generic[LedT]):
         leading.cluster.subscribe(self.on_image)
 
     def close(self) -> None:
-        """The partitions are closed next: requests that wait are sent to another coordinator."""
+        """Drop all shards, before the node closes its partitions. Waiting requests get NOT_COORDINATOR."""
         self._to_load.clear()
         self._led.close()
 
     @abstractmethod
     def make_led(self, partition: Partition) -> LedT:
-        """A shard of this coordinator's kind."""
+        """Create the shard, not yet loaded, for a partition that this node now leads."""
 
     # --- operations
 
@@ -62,12 +65,12 @@ class Coordinator(ABC, Generic[LedT]):
         return partition_of(key, self._cluster.image, self._topic.name)
 
     def node_of(self, key: str) -> NodeId:
-        """The coordinator of a key, as this node knows it; NO_LEADER if there is none."""
+        """Return the id of the node that coordinates `key`, by this node's image; NO_LEADER if there is none."""
         index = self.partition_of(key)
         return NO_LEADER if index is None else self._cluster.image.leader_of(self._topic.name, index)
 
     def led_by_us(self, key: str) -> LedT:
-        """The shard of a key. Raises NOT_COORDINATOR."""
+        """Return this node's shard for `key`, and give it priority if it waits to be loaded. Raises NOT_COORDINATOR."""
         index, partitions = self.partition_of(key), self._leading.replicas.partitions
         led = None if index is None else self._led.get(partitions.get(TopicPartition(self._topic.name, index)))
         if led is None:
@@ -77,13 +80,19 @@ class Coordinator(ABC, Generic[LedT]):
         return led
 
     def served(self) -> list[LedT]:
-        """All shards that this node leads and can read."""
+        """Return the shards that this node leads, loaded or still loading, in the order of their partitions.
+
+        Broken ones are left out.
+        """
         return sorted((led for led in self._led if led.state is not State.BROKEN), key=lambda led: led.partition.tp)
 
     # --- finding
 
     async def find(self, key: str) -> Broker:
-        """The broker that coordinates this key. Raises COORDINATOR_NOT_AVAILABLE."""
+        """Return the broker that coordinates `key`, creating the internal topic if necessary.
+
+        Raises COORDINATOR_NOT_AVAILABLE.
+        """
         if self._topic.name not in self._cluster.image.topics:
             await self._create_topic()
         image = self._cluster.image
@@ -110,13 +119,14 @@ class Coordinator(ABC, Generic[LedT]):
         if created.error_code not in (ErrorCode.none, ErrorCode.topic_already_exists):
             logger.warning("%s is not created yet: %s", self._topic.name, created.error_message)
 
-    # --- what the node says
+    # --- changes of leadership and metadata
 
     def _begin_shard(self, partition: Partition) -> LedT:
         self.load_later(led := self.make_led(partition))
         return led
 
     def on_image(self, old: Image, image: Image, records: tuple[Record, ...] | None) -> None:
+        """Notify the shards if topics, their settings or the cluster's level have changed."""
         has_changed = image.topics is not old.topics or image.topic_configs is not old.topic_configs or image.level != old.level
         if self._led and has_changed:
             deleted = _deleted_topics(old, image, records)
@@ -126,6 +136,7 @@ class Coordinator(ABC, Generic[LedT]):
     # --- loading
 
     def load_later(self, led: LedT) -> None:
+        """Queue a shard for loading in the background, if it still has to be loaded."""
         if led.state is State.LOADING:
             self._to_load[led] = None
             if self._loading is None:
@@ -146,7 +157,10 @@ class Coordinator(ABC, Generic[LedT]):
 
 
 def partition_of(key: str, image: Image, topic_name: str) -> int | None:
-    """The partition of a coordinator's topic, as each client and tool of Kafka computes it; None while there is no such topic."""
+    """Return the partition of an internal topic to which a group id or transactional id hashes, as in Kafka.
+
+    None if the topic does not exist yet.
+    """
     topic = image.topics.get(topic_name)
     if topic is None:
         return None
@@ -154,19 +168,20 @@ def partition_of(key: str, image: Image, topic_name: str) -> int | None:
 
 
 def internal_topic(name: str, *, partitions: int, replication_factor: int, configs: Mapping[str, str]) -> NewTopic:
+    """Describe an internal topic for a CreateTopics request."""
     entries = tuple(ConfigEntry(key, value) for key, value in configs.items())
     return NewTopic(name, num_partitions=partitions, replication_factor=replication_factor, configs=entries)
 
 
 def settled(error: ClusterError) -> Answer:
-    """A future that has its result already."""
+    """Return a future that is already done, with `error` as its result."""
     answer: Answer = asyncio.get_running_loop().create_future()
     answer.set_result(error)
     return answer
 
 
 def _java_hash(text: str) -> int:
-    """String.hashCode of Java: over UTF-16 units, in 32 signed bits. The smallest number has no positive one: 0, as in Kafka."""
+    """Compute Java's String.hashCode: over UTF-16 units, in 32 signed bits. As in Kafka, -2**31 becomes 0."""
     data = text.encode("utf-16-be", "surrogatepass")
     value = 0
     for unit in unpack(f">{len(data) // 2}H", data):
@@ -176,6 +191,7 @@ def _java_hash(text: str) -> int:
 
 
 def _deleted_topics(old: Image, image: Image, records: Iterable[Record] | None) -> list[str]:
+    """Return the names of the topics that were deleted between two images."""
     if image.topic_names is old.topic_names:
         return []
     if records is None:

@@ -30,7 +30,7 @@ READ_WAIT_MAX_S, READ_PAUSE_S = 5.0, 0.02
 
 
 class GroupCoordinator(Coordinator[LedGroups]):
-    """Owned by the node; lives as long as it."""
+    """The node's coordinator of groups, which passes each operation to the shard of its group. It lives as long as the node."""
 
     def __init__(
         self,
@@ -48,6 +48,7 @@ class GroupCoordinator(Coordinator[LedGroups]):
         self._limit = TenantLimit(GROUPS_MAX, lambda name: tenants_of(self._cluster.image).owner(name), self._names, self._clock)
 
     def _names(self) -> Iterator[str]:
+        """Iterate over the ids of all groups in the loaded shards."""
         return (name for led in self._led if led.state is State.SERVING for name in led.loaded().names)
 
     def make_led(self, partition: Partition) -> LedGroups:
@@ -78,16 +79,20 @@ class GroupCoordinator(Coordinator[LedGroups]):
             return settled(error)
 
     def submit_creating(self, group_id: str, operation: Operation) -> Answer:
-        """As `submit`, for an operation of a client that creates the group if it does not exist."""
+        """Submit an operation that may create the group, unless a new group would exceed its tenant's limit. See `submit`."""
         return self.submit(group_id, partial(self._within_limit, group_id, operation))
 
     def _within_limit(self, group_id: str, operation: Operation, shard: GroupShard, waiter: Waiter) -> Result:
+        """Run the operation, after checking the tenant's limit on groups if the group is new."""
         if group_id not in shard.names:
             self._limit.check_new(group_id)
         return operation(shard, waiter)
 
     def heartbeat(self, group_id: str, operation: Operation) -> Answer:
-        """As `submit`, for a member of the classic protocol. It changes something only in a group of KIP-848."""
+        """Submit the heartbeat of a member of the classic protocol.
+
+        It can log records only in a group of KIP-848. See `submit`.
+        """
         try:
             led = self.led_by_us(group_id)
             return led.submit(operation, logs=led.loaded().is_consumer_group(group_id))
@@ -95,7 +100,7 @@ class GroupCoordinator(Coordinator[LedGroups]):
             return settled(error)
 
     def submit_in_transaction(self, group_id: str, writer: Writer, operation: Operation) -> Answer:
-        """As `submit`, for records that belong to a producer's transaction."""
+        """Submit an operation whose records belong to a transaction, after checking that its producer may write them."""
 
         def checked(shard: GroupShard, waiter: Waiter) -> Result:
             led.partition.appender.check_writer(writer.producer_id, writer.producer_epoch, writer.guard)
@@ -108,10 +113,11 @@ class GroupCoordinator(Coordinator[LedGroups]):
             return settled(error)
 
     def read_offsets(self, group_id: str, operation: Operation) -> Answer:
-        """As `submit`, for a result that must be current. There is nothing to commit, so nothing else stops a deposed leader.
+        """Submit a read of a group's offsets, but only while this node is sure that it is still the coordinator.
 
-        If this node may have been deposed, or the shard is being loaded, the request waits a while. librdkafka tries only once,
-        and after a refusal it reads nothing at all (its issue 5586).
+        A read commits nothing, so nothing else would stop a deposed leader. If this node may have been deposed, or the shard is
+        being loaded, the request waits for up to READ_WAIT_MAX_S. librdkafka tries only once, and after a refusal it reads
+        nothing at all (its issue 5586).
         """
         if self._may_read(group_id):
             return self.submit(group_id, operation, logs=False)
@@ -126,6 +132,7 @@ class GroupCoordinator(Coordinator[LedGroups]):
         return ClusterError(ErrorCode.not_coordinator, f"node {self._config.node_id} has lost touch with the controller")
 
     def _may_read(self, group_id: str) -> bool:
+        """Return whether a read of the group's offsets can be answered or refused now, without waiting."""
         try:
             led = self.led_by_us(group_id)
         except ClusterError:
@@ -133,7 +140,10 @@ class GroupCoordinator(Coordinator[LedGroups]):
         return self._is_fresh() and led.state is not State.LOADING
 
     def submit_to_all(self, operation: Operation) -> list[Answer]:
-        """Submit to all shards that this node leads. Raises COORDINATOR_LOAD_IN_PROGRESS if one is not loaded yet."""
+        """Submit a read-only operation to each shard of this node.
+
+        Raises COORDINATOR_LOAD_IN_PROGRESS if one is not loaded yet.
+        """
         return [led.submit(operation, logs=False) for led in self.served()]
 
     # --- transactions
@@ -141,8 +151,9 @@ class GroupCoordinator(Coordinator[LedGroups]):
     def end_transaction(
         self, partition: Partition, append: Callable[[Partition], bool], producer_id: int, *, is_commit: bool
     ) -> None:
-        """Append a marker to a partition of the offsets topic, and notify its groups. Raises NOT_LEADER_OR_FOLLOWER if that is
-        not possible yet, and what `append` raises.
+        """Append a transaction marker to a partition of the offsets topic with `append`, and notify its groups.
+
+        Raises NOT_LEADER_OR_FOLLOWER if the shard is not loaded here, and what `append` raises.
         """
         led = self._led.get(partition)
         if led is None or led.state is not State.SERVING:

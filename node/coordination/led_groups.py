@@ -16,8 +16,10 @@ Operation = Callable[[GroupShard, Waiter], Result]
 
 
 class LedGroups(LedShard[GroupShard]):
+    """The groups of one partition of `__consumer_offsets` that this node leads."""
+
     def on_writable_again(self, refused_s: float) -> None:
-        """Members could not send heartbeats or join during this time, so it does not count."""
+        """Postpone the groups' deadlines by `refused_s`, the time in which members could not join or send heartbeats."""
         self._shard.postpone(refused_s)
 
     def end_transaction(self, append: Callable[[Partition], bool], producer_id: int, *, is_commit: bool) -> None:

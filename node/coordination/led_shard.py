@@ -6,6 +6,17 @@
 
 Nothing is awaited between a decision and its append. If the append fails, or the state is uncertain for another reason, the
 shard is dropped and loaded again. Waiting requests get the error that makes the client look for the coordinator again.
+
+The shard's state changes before its records are committed. A reply therefore waits until the high watermark reaches the log end
+offset of the time of its decision, even if it only reads. For example, starting with both offsets at 10:
+
+    event                               log end   high watermark   replies
+    OffsetCommit appends one record     11        10               held until 11
+    OffsetFetch reads the new offset    11        10               held until 11: a failover could still lose that offset
+    the in-sync replicas have synced    11        11               `wake` releases both
+    another OffsetFetch                 11        11               sent at once
+
+If the commit takes too long, the held requests get COORDINATOR_NOT_AVAILABLE. If leadership moves, they get NOT_COORDINATOR.
 """
 
 import asyncio
@@ -41,7 +52,10 @@ PARKED_MAX_S = 3_600.0  # limits replies that wait for other requests; the membe
 
 
 class Shard(Replayed, Protocol):
-    """The interface of a shard. See `GroupShard` and `TransactionShard`."""
+    """The state machine of the groups or transactions in one partition, as `LedShard` drives it.
+
+    See `GroupShard` and `TransactionShard`.
+    """
 
     def on_loaded(self, image: Image, now: float, wall_ms: int) -> Result: ...
     def limit_records(self, bytes_max: int) -> None: ...
@@ -63,7 +77,10 @@ class State(Enum):
 
 
 class LedShard(PartitionTask, Generic[ShardT]):
-    """Owned by a coordinator, as long as this node leads the partition."""
+    """Runs the state machine of one internal partition that this node leads: it loads it, and logs what it decides.
+
+    Replies are held back until these records are committed. A coordinator owns it as long as this node leads the partition.
+    """
 
     def __init__(
         self,
@@ -92,11 +109,11 @@ class LedShard(PartitionTask, Generic[ShardT]):
 
     @property
     def life(self) -> int:
-        """Changes when the shard is dropped. What was begun for the previous shard is void."""
+        """A counter that rises each time the shard is dropped. Work that began under an earlier value must stop."""
         return self._life
 
     def loaded(self) -> ShardT:
-        """The shard, for reading. Raises the ClusterError for a shard that cannot serve."""
+        """Return the shard's state machine, for reading. Raises ClusterError if it is still loading, or no longer served here."""
         self._check_serves()
         return self._shard
 
@@ -129,6 +146,7 @@ class LedShard(PartitionTask, Generic[ShardT]):
         logger.log(level, "%s: loaded %d offsets of its log in %.2f s", self.partition.tp, end, took_s)
 
     async def _replay_to(self, end: int, life: int) -> None:
+        """Replay the log into the shard up to offset `end`. Stop early if the shard is dropped meanwhile."""
         scan = self._leading.scans.scan(self.partition, self.partition.log_start_offset, end, View.STORED, read_bytes=LOAD_BYTES)
         while self._life == life:
             with suppress(SlowRead):  # the scan continues where it was
@@ -147,7 +165,11 @@ class LedShard(PartitionTask, Generic[ShardT]):
     # --- serving
 
     def submit(self, operation: Callable[[ShardT, Waiter], Result], *, logs: bool = True) -> Answer:
-        """Decide now; the answer comes later. Raises the ClusterError for a shard that cannot serve."""
+        """Run an operation on the shard now, append its records, and return a future of its reply.
+
+        The future is done when the records are committed. `logs` is False for an operation that appends nothing. Raises
+        ClusterError if the shard cannot serve.
+        """
         self._check_serves()
         if logs:
             self._check_writable()
@@ -166,7 +188,10 @@ class LedShard(PartitionTask, Generic[ShardT]):
         return answer
 
     def _refuse(self, waiter: Waiter, error: ClusterError) -> None:
-        """A refusal may depend on records that are not committed yet, as any reply."""
+        """Reply with an error once the log is committed up to its present end, because a refusal can depend on those records.
+
+        If the operation had already changed the state, the shard is dropped and loaded again.
+        """
         self._hold(waiter, error)
         if not self._shard.is_settled:
             logger.error("%s: refused when something had been decided already: %s", self.partition.tp, error)
@@ -179,7 +204,10 @@ class LedShard(PartitionTask, Generic[ShardT]):
             raise ClusterError(ErrorCode.not_coordinator, f"{self.partition.tp} is {self.state.value}")
 
     def _check_writable(self) -> None:
-        """Check before the decision: if a decision cannot be logged, the whole shard is dropped."""
+        """Raise ClusterError if the partition cannot take records now, and track for how long that lasts.
+
+        Call this before a decision: if a decision cannot be logged, the whole shard is dropped.
+        """
         try:
             self._check_takes_records()
         except ClusterError:
@@ -191,7 +219,7 @@ class LedShard(PartitionTask, Generic[ShardT]):
             self.on_writable_again(self._clock.now() - since)
 
     def on_writable_again(self, refused_s: float) -> None:
-        """Requests were refused during these seconds."""
+        """Handle the end of a period of `refused_s` seconds in which the partition took no records. Does nothing by default."""
 
     def _check_takes_records(self) -> None:
         partition = self.partition
@@ -204,6 +232,7 @@ class LedShard(PartitionTask, Generic[ShardT]):
             )
 
     def _bound(self, answer: Answer) -> None:
+        """Fail a request whose reply is left to a later operation if it still has none after PARKED_MAX_S."""
         timeout = ClusterError(ErrorCode.rebalance_in_progress, f"nothing came of it within {PARKED_MAX_S:.0f} s")
         handle = asyncio.get_running_loop().call_later(
             PARKED_MAX_S, lambda: None if answer.done() else answer.set_result(timeout)
@@ -221,11 +250,13 @@ class LedShard(PartitionTask, Generic[ShardT]):
         self._arm()
 
     def _perform_committed(self) -> None:
+        """Perform, in order, the pending effects whose records are now committed."""
         while self._effects and self._effects[0][0] <= self.partition.high_watermark:
             assert self._perform is not None, self._effects[0]
             self._perform(self, self._effects.popleft()[1])
 
     def _log(self, records: Sequence[LogRecord], writer: Writer | None) -> bool:
+        """Append the records of a decision to the partition. If that fails, drop the shard and return False."""
         partition, appender, guard = self.partition, self.partition.appender, None if writer is None else writer.guard
         try:
             for batch in batches_of(records, wall_ms=self._clock.wall_ms(), bytes_max=partition.batch_bytes_max, writer=writer):
@@ -242,6 +273,7 @@ class LedShard(PartitionTask, Generic[ShardT]):
         self._drop_and_reload(str(error), ErrorCode.unknown_server_error if too_large else ErrorCode.not_coordinator)
 
     def _hold(self, waiter: Waiter, outcome: "dict[str, object] | ClusterError") -> None:
+        """Hold a reply back until everything that is in the log now is committed."""
         partition = self.partition
         self._replies.hold(
             waiter,
@@ -252,17 +284,19 @@ class LedShard(PartitionTask, Generic[ShardT]):
         )
         self._arm()
 
-    # --- what the partition and the cluster say
+    # --- changes of the partition and the metadata
 
     def outlasts_epoch(self) -> bool:
-        """The state of the same leader is still right. A broken shard gets another attempt."""
+        """Return whether the shard is kept when this node stays leader in a new epoch. Only a broken shard is replaced."""
         return self.state is not State.BROKEN
 
     def wake(self) -> None:
+        """Release the replies and effects that the high watermark has reached."""
         self._replies.release(self.partition.high_watermark)
         self._perform_committed()
 
     def on_image(self, image: Image, deleted: Collection[str]) -> None:
+        """Pass a new image and the deleted topics to the shard. If nothing can be logged now, try again later."""
         if self.state is not State.SERVING:
             return  # it is loaded with the newest image
         self._deleted_topics |= dict.fromkeys(deleted)
@@ -291,6 +325,7 @@ class LedShard(PartitionTask, Generic[ShardT]):
         asyncio.get_running_loop().call_later(RETRY_S, self._load_later, self)
 
     def _drop(self, state: State, reason: str, code: ErrorCode = ErrorCode.not_coordinator) -> None:
+        """Discard the shard's state, timer and pending effects, fail all waiting requests with `code`, and enter `state`."""
         self.state = state
         self._life += 1
         self._refused_since = None
@@ -325,6 +360,7 @@ class LedShard(PartitionTask, Generic[ShardT]):
             self._leading.tasks.on_fatal(error)
 
     def _on_time(self) -> None:
+        """Expire the replies that were not committed in time, and let the shard handle its due deadlines."""
         self._timer, self._timer_at = None, float("inf")
         now = self._clock.now()
         self._replies.expire(

@@ -30,14 +30,17 @@ CALLS_MAX = 8  # to one node at a time: a call lasts until its markers are commi
 
 
 class MarkerWriter:
-    """On every node: appends markers to the partitions that it leads."""
+    """Appends transaction markers to the partitions that this node leads, on the orders of coordinators."""
 
     def __init__(self, leading: Leading, groups: GroupCoordinator) -> None:
         self._leading, self._groups = leading, groups
         self._cluster, self._replicas = leading.cluster, leading.replicas
 
     async def write(self, orders: Sequence[MarkerOrder]) -> list[ErrorCode]:
-        """A code for each partition of each order. 0: the marker is committed. REQUEST_TIMED_OUT: it may still be."""
+        """Append the markers of these orders, wait for their commits, and return an error code for each partition of each order.
+
+        0 means that the marker is committed. After REQUEST_TIMED_OUT it may still be committed later.
+        """
         waits = [self._append(order, target) for order in orders for target in order.targets]
         pending = [wait for wait in waits if isinstance(wait, asyncio.Future) and not wait.done()]
         if pending:
@@ -45,6 +48,7 @@ class MarkerWriter:
         return [_code_of(wait) for wait in waits]
 
     def _append(self, order: MarkerOrder, target: Target) -> "asyncio.Future[None] | ErrorCode":
+        """Append one marker. Return its error code if that is known at once, or else a future of its commit."""
         try:
             partition = self._partition(target)
             self._end(partition, order, target)
@@ -63,6 +67,8 @@ class MarkerWriter:
         raise ClusterError(code, f"partition {target.partition} of topic {target.topic_id} is not here")
 
     def _end(self, partition: Partition, order: MarkerOrder, target: Target) -> None:
+        """Append an order's marker to a partition: through the group coordinator for the offsets topic, otherwise directly."""
+
         def append(led: Partition) -> bool:
             marker = partial(
                 led.appender.append_marker,
@@ -81,7 +87,7 @@ class MarkerWriter:
             append(partition)
 
     async def on_call(self, _source: NodeId, request: bytes) -> bytes:
-        """A call from another node. Raises PeerGone, which ends the call."""
+        """Serve another node's WriteMarkers call, and return the encoded error codes. Raises PeerGone for a malformed request."""
         orders = decode_orders(request)
         try:
             return encode_codes(await self.write(orders))
@@ -91,6 +97,7 @@ class MarkerWriter:
 
 
 def _code_of(wait: "asyncio.Future[None] | ErrorCode") -> ErrorCode:
+    """Return the error code of one marker. If its commit is still pending, cancel the wait and return REQUEST_TIMED_OUT."""
     if not isinstance(wait, asyncio.Future):
         return wait
     if not wait.done():
@@ -102,12 +109,14 @@ def _code_of(wait: "asyncio.Future[None] | ErrorCode") -> ErrorCode:
 
 @dataclass(slots=True)
 class Sending:
+    """A marker order that is queued or being sent, with the future of its error codes."""
+
     order: MarkerOrder
     codes: "asyncio.Future[list[ErrorCode]]"
 
 
 class MarkerSender:
-    """On every node: hands orders to the nodes that lead the partitions, this one included."""
+    """Sends a coordinator's marker orders, in batches, to the nodes that lead the partitions, this node included."""
 
     def __init__(self, node_id: NodeId, writer: MarkerWriter, peers: Peers, tasks: Tasks) -> None:
         self._node_id = node_id
@@ -119,7 +128,7 @@ class MarkerSender:
         peers.serve_call(METHOD, writer.on_call)
 
     async def send(self, node_id: NodeId, order: MarkerOrder) -> list[ErrorCode]:
-        """The code of each target. Raises PeerGone."""
+        """Have a node write the markers of an order, and return the error code of each target partition. Raises PeerGone."""
         sending = Sending(order, asyncio.get_running_loop().create_future())
         self._waiting[node_id].append(sending)
         if self._calls[node_id] < CALLS_MAX:
@@ -128,7 +137,7 @@ class MarkerSender:
         return await sending.codes
 
     async def _send_all(self, node_id: NodeId) -> None:
-        """Send all orders that wait, in one call. The tasks of the other orders then find nothing to send."""
+        """Send the orders that wait for a node, as many in each call as fit, until none is left."""
         try:
             while waiting := self._waiting[node_id]:
                 await self._send(node_id, _taken(waiting))
@@ -150,6 +159,7 @@ class MarkerSender:
                 sending.codes.set_result(own)
 
     async def _codes(self, node_id: NodeId, orders: list[MarkerOrder]) -> list[ErrorCode]:
+        """Have the markers written, locally or by a call to the node, and return the error codes of all targets."""
         if node_id == self._node_id:
             return await self._writer.write(orders)
         answer = await self._peers.call(node_id, METHOD, encode_orders(orders), CALL_TIMEOUT_S)
@@ -157,7 +167,7 @@ class MarkerSender:
 
 
 def _taken(waiting: deque[Sending]) -> list[Sending]:
-    """As many orders as one call takes; at least one."""
+    """Remove and return as many waiting orders as fit into one call; at least one."""
     taken = [waiting.popleft()]
     size = len(taken[0].order.targets)
     while waiting and size + len(waiting[0].order.targets) <= TARGETS_MAX:

@@ -1,4 +1,4 @@
-"""The questions and orders about transactions that nodes send to each other, and their messages. Decoders raise PeerGone."""
+"""The messages between nodes that verify transactions and order their markers, with codecs. Decoders raise PeerGone."""
 
 from collections.abc import Sequence
 from typing import NamedTuple
@@ -16,7 +16,10 @@ from ..peers.parsing import parsed
 
 
 class Question(Value, frozen=True):
-    """By the leader of these partitions. `is_adding`: let them take part, do not only check (transactions of version 2)."""
+    """A partition leader's request that the coordinator confirm these partitions as part of a producer's transaction.
+
+    With `is_adding`, the coordinator adds them to the transaction (transactions of version 2, KIP-890).
+    """
 
     transactional_id: str
     producer: Producer
@@ -33,11 +36,14 @@ class Target(NamedTuple):
 
 
 class MarkerOrder(Value, frozen=True):
-    """One transaction's markers for one node. `decision` is the coordinator's number for it (`Verifications`)."""
+    """A coordinator's request that one node append a transaction's commit or abort marker to the `targets`.
+
+    `decision` is the coordinator's number for the end of this transaction (see `Verifications`).
+    """
 
     producer: Producer
     marker: Marker
-    is_strict: bool
+    is_strict: bool  # the end of the transaction has a producer epoch of its own
     decision: int
     targets: tuple[Target, ...]
 

@@ -19,14 +19,17 @@ class Notice(Enum):
 
 
 class Notices:
-    """Owned by the coordinator of transactions."""
+    """A rate-limited log of aborted transactions and fenced producers. Owned by the transaction coordinator."""
 
     def __init__(self) -> None:
         self._since = float("-inf")
         self._logged: set[tuple[Notice, str]] = set()
 
     def log(self, kind: Notice, transactional_id: str, text: str, now: float) -> None:
-        """`now` is monotonic time in seconds."""
+        """Log `text` as a warning, unless this id already has a line of this kind in the window, or the window is full.
+
+        `now` is monotonic time in seconds.
+        """
         if now - self._since >= WINDOW_S:
             self._since = now
             self._logged.clear()

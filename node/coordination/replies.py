@@ -1,7 +1,8 @@
-"""Requests that wait for a shard: until a later operation decides their reply, or until everything that the reply depends on is
-committed.
+"""Requests that wait for a shard to decide their reply, and then for the commit of the records that the reply depends on.
 
     requested -> waiting -> held back, up to an offset -> answered
+
+`led_shard.py` has an example.
 
 An outcome is the body of a response, or the error instead of it. It is a result in both cases: the request may be gone when it
 arrives, and asyncio reports an exception that is never retrieved as a bug.
@@ -26,6 +27,8 @@ T = TypeVar("T")
 
 
 class Held(Value, frozen=True):
+    """A decided reply that waits until the high watermark reaches `end_offset`, or until its deadline."""
+
     end_offset: Offset
     deadline: float
     answer: Answer
@@ -33,19 +36,25 @@ class Held(Value, frozen=True):
 
 
 class Replies:
-    """Owned by one led partition, as long as its shard lives."""
+    """The unanswered requests of one shard. It holds each reply back until the records before it are committed.
+
+    Owned by a `LedShard`.
+    """
 
     def __init__(self, timeout_s: float) -> None:
         self._timeout_s = timeout_s
         self._ids = count(1)
-        self._waiting: dict[Waiter, Answer] = {}
+        self._waiting: dict[Waiter, Answer] = {}  # all unanswered requests, also those in _held
         self._held: deque[Held] = deque()  # in the order of their offsets, and so of their deadlines
 
     def __len__(self) -> int:
         return len(self._waiting)
 
     def wait(self) -> tuple[Waiter, Answer]:
-        """A new request. Raises COORDINATOR_NOT_AVAILABLE if too many wait."""
+        """Register a new request, and return its id and the future of its reply.
+
+        Raises COORDINATOR_NOT_AVAILABLE if too many wait.
+        """
         if len(self._waiting) >= WAITING_MAX:
             raise ClusterError(ErrorCode.coordinator_not_available, f"{WAITING_MAX} requests wait for this coordinator")
         waiter, answer = next(self._ids), asyncio.get_running_loop().create_future()
@@ -64,6 +73,7 @@ class Replies:
             self._held.append(Held(end_offset, now + self._timeout_s, answer, outcome))
 
     def release(self, high_watermark: Offset) -> None:
+        """Deliver the held replies whose records are committed at this high watermark."""
         while self._held and self._held[0].end_offset <= high_watermark:
             held = self._held.popleft()
             _settle(held.answer, held.outcome)
@@ -72,19 +82,19 @@ class Replies:
         return self._held[0].deadline if self._held else NEVER
 
     def expire(self, now: float, error: ClusterError) -> None:
-        """Answer what is not committed by now. It may be committed later, or never."""
+        """Answer with `error` the held replies whose deadline has passed. Their records may be committed later, or never."""
         while self._held and self._held[0].deadline <= now:
             _settle(self._held.popleft().answer, error)
 
     def fail(self, error: ClusterError) -> None:
-        """The shard was dropped: answer all requests with the error."""
+        """Answer all waiting requests with `error`, because the shard was dropped."""
         self._held.clear()
         for answer in list(self._waiting.values()):
             _settle(answer, error)
 
 
 def replying(read: Callable[[T], Body]) -> Callable[[T, Waiter], Result]:
-    """The operation that logs nothing, and replies with what it reads from the shard."""
+    """Turn a function that reads a shard into an operation that logs nothing, and replies with the function's result."""
     return lambda shard, waiter: Result((), (Reply(waiter, read(shard)),))
 
 

@@ -15,12 +15,15 @@ DECOMPRESSED_BYTES_MAX = 256 << 20  # of one batch: none is compressed, unless a
 
 
 def record_bytes_max(batch_bytes_max: int) -> int:
-    """The size of key and value of one record together with which it fits into a batch."""
+    """Return the largest combined size of key and value with which one record still fits into a batch."""
     return batch_bytes_max - BATCH_OVERHEAD - RECORD_OVERHEAD
 
 
 def batches_of(records: Sequence[LogRecord], *, wall_ms: int, bytes_max: int, writer: Writer | None = None) -> Iterator[bytes]:
-    """The records in order, in as few batches as possible. A record that is too large gets its own batch, which is refused."""
+    """Encode a shard's records, in order, into as few batches of at most `bytes_max` as possible.
+
+    A record that is too large gets its own batch, which the partition refuses. With a `writer`, the batches are transactional.
+    """
     chosen: list[Record] = []
     size = BATCH_OVERHEAD
     for record in records:
@@ -41,7 +44,7 @@ def _batch(records: Sequence[Record], writer: Writer | None) -> bytes:
 
 
 class Replayed(Protocol):
-    """A shard that is being loaded."""
+    """The interface through which a shard receives the records and transaction markers of its log while it is loaded."""
 
     def replay(self, key: bytes, value: bytes | None) -> None: ...
     def replay_for(self, producer_id: int, key: bytes, value: bytes | None) -> None: ...
@@ -68,6 +71,7 @@ def replay_batches(buffers: Sequence[Buffer], shard: Replayed) -> None:
 
 
 def _records(batch: Buffer, header: BatchHeader) -> Iterator[tuple[bytes, bytes | None]]:
+    """Yield the key and value of each record of a batch. Raises BatchError if a record has no key."""
     for key, value in keys_and_values(batch, header, decompressed_bytes_max=DECOMPRESSED_BYTES_MAX):
         if key is None:
             raise BatchError(f"batch at offset {header.base_offset} has a record without a key")

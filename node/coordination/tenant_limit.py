@@ -14,7 +14,10 @@ RECOUNT_S = 0.5  # clients retry a refusal, and a count visits all names
 
 
 class TenantLimit:
-    """Owned by a coordinator. `held` returns the names in its loaded shards."""
+    """The limit on how many groups, or transactional ids, of one tenant this node coordinates.
+
+    Owned by a coordinator. `held` returns the names in its loaded shards.
+    """
 
     def __init__(
         self, setting: str, owner_of: Callable[[str], Tenant | None], held: Callable[[], Iterable[str]], clock: Clock
@@ -25,7 +28,10 @@ class TenantLimit:
         self._cleared_at = float("-inf")
 
     def check_new(self, name: str) -> None:
-        """Raises POLICY_VIOLATION. The log has the cause, too, because most of these responses have no field for a message."""
+        """Raise POLICY_VIOLATION if a new group or transactional id would exceed its tenant's limit.
+
+        The cause is also logged, because most of these responses have no field for a message.
+        """
         if (tenant := self._owner_of(name)) is None or (most := tenant.numbers.get(self._setting)) is None:
             return
         if self._clock.now() >= self._cleared_at + RECOUNT_S:

@@ -62,7 +62,10 @@ PASSING = (  # refusals after which a client tries again
 
 
 class TransactionCoordinator(Coordinator[LedTransactions]):
-    """Owned by the node; lives as long as it."""
+    """The node's coordinator of transactions, which passes requests to its shards, and has the markers of ended ones written.
+
+    It lives as long as the node.
+    """
 
     def __init__(
         self,
@@ -90,6 +93,7 @@ class TransactionCoordinator(Coordinator[LedTransactions]):
         return tenants_of(self._cluster.image).owner_of_transactions(transactional_id)
 
     def _names(self) -> Iterator[str]:
+        """Iterate over the transactional ids in the loaded shards."""
         return (name for led in self._led if led.state is State.SERVING for name in led.loaded().names)
 
     def make_led(self, partition: Partition) -> LedTransactions:
@@ -105,7 +109,7 @@ class TransactionCoordinator(Coordinator[LedTransactions]):
     # --- requests of producers and leaders
 
     async def init_producer(self, transactional_id: str, timeout_ms: int, expected: Producer | None) -> Outcome:
-        """InitProducerId. The outcome is a ClusterError if it is refused."""
+        """Give a transactional producer its id and a new epoch (InitProducerId). A refusal is returned as a ClusterError."""
         requested = Requested(0, transactional_id, expected)
         try:
             led = self.led_by_us(transactional_id)
@@ -124,7 +128,10 @@ class TransactionCoordinator(Coordinator[LedTransactions]):
     async def add_partitions(
         self, transactional_id: str, producer: Producer, partitions: Collection[TopicPartition], *, only_verify: bool = False
     ) -> Outcome:
-        """AddPartitionsToTxn, from the producer or from a leader of the partitions."""
+        """Add partitions to a producer's transaction (AddPartitionsToTxn), or with `only_verify` check that they are in it.
+
+        The request comes from the producer, or from a leader of the partitions.
+        """
 
         def add(shard: TransactionShard, waiter: Waiter) -> Result:
             requested = Requested(waiter, transactional_id, producer)
@@ -135,7 +142,7 @@ class TransactionCoordinator(Coordinator[LedTransactions]):
         return await self._submit(transactional_id, add, logs=not only_verify)
 
     async def end(self, transactional_id: str, producer: Producer, *, is_commit: bool, client_version: int) -> Outcome:
-        """EndTxn."""
+        """Commit or abort a producer's transaction (EndTxn). The reply comes when the decision is committed; markers follow."""
         requested = Requested(0, transactional_id, producer)
         try:
             led = self.led_by_us(transactional_id)
@@ -151,6 +158,7 @@ class TransactionCoordinator(Coordinator[LedTransactions]):
         return await self._submit(transactional_id, end)
 
     async def _spare_id(self, is_needed: bool) -> int | None:
+        """Obtain an unused producer id if one is needed, else return None. Raises COORDINATOR_NOT_AVAILABLE."""
         if not is_needed:
             return None
         try:
@@ -159,6 +167,10 @@ class TransactionCoordinator(Coordinator[LedTransactions]):
             raise ClusterError(ErrorCode.coordinator_not_available, f"no producer id is to be had: {error}") from error
 
     async def _submit(self, transactional_id: str, operation: Operation, *, logs: bool = True) -> Outcome:
+        """Run an operation on the shard of a transactional id, and return its outcome.
+
+        If this node may have been deposed, a final refusal is replaced by NOT_COORDINATOR.
+        """
         try:
             outcome = await self.led_by_us(transactional_id).submit(operation, logs=logs)
         except ClusterError as error:
@@ -172,15 +184,19 @@ class TransactionCoordinator(Coordinator[LedTransactions]):
             self._notices.log(Notice.FENCED, transactional_id, outcome.message, self._clock.now())
         return outcome
 
-    # --- what was decided
+    # --- writing the markers of decided transactions
 
     def _perform(self, led: LedTransactions, effect: EndDecided) -> None:
+        """Start the task that writes the markers of a transaction whose decision is committed."""
         if effect.reason:
             self._notices.log(Notice.ABORTED, effect.transactional_id, effect.reason, self._clock.now())
         self._tasks.spawn(self._carry_out(led, effect), f"markers of {effect.transactional_id}")
 
     async def _carry_out(self, led: LedTransactions, effect: EndDecided) -> None:
-        """Runs until each partition has its marker and the log says so, or until another shard, here or elsewhere, takes over."""
+        """Send a decided transaction's markers until each partition has one, and then log the transaction as complete.
+
+        Stops if the shard is dropped. Its successor, here or on another node, takes over.
+        """
         life, decision = led.life, led.partition.high_watermark
         left = sorted(effect.transaction.partitions)
         failures = count(1)
@@ -194,7 +210,10 @@ class TransactionCoordinator(Coordinator[LedTransactions]):
     async def _send(
         self, led: LedTransactions, effect: EndDecided, partitions: list[TopicPartition], decision: int
     ) -> list[TopicPartition]:
-        """Returns the partitions that have no marker yet. Partitions of deleted topics need none."""
+        """Send the markers to the leaders of the partitions once, and return the partitions that still have none.
+
+        Partitions of deleted topics need no marker.
+        """
         by_node: dict[NodeId, dict[TopicPartition, Target]] = {}
         left: list[TopicPartition] = []
         for place in partitions:
@@ -214,6 +233,7 @@ class TransactionCoordinator(Coordinator[LedTransactions]):
     async def _send_to(
         self, node_id: NodeId, led: LedTransactions, effect: EndDecided, targets: dict[TopicPartition, Target], decision: int
     ) -> list[TopicPartition]:
+        """Send the markers for one leader's partitions, and return those whose marker was not confirmed."""
         transaction = effect.transaction
         marker = Marker(transaction.is_commit, led.partition.leader_epoch, self._note(led, transaction, decision))
         order = MarkerOrder(transaction.producer, marker, transaction.has_epoch_of_its_own, decision, tuple(targets.values()))
@@ -224,7 +244,7 @@ class TransactionCoordinator(Coordinator[LedTransactions]):
         return [place for place, code in zip(targets, codes, strict=True) if code not in WRITTEN]
 
     def _note(self, led: LedTransactions, transaction: Transaction, decision: int) -> bytes:
-        """What a restore from the bucket must know about a commit."""
+        """Encode the note in a commit marker that a restore from the bucket needs. It is empty if no partition is uploaded."""
         image = self._cluster.image
         if image.bucket is None or image.level < DISASTER_RECOVERY or not transaction.is_commit:
             return b""
@@ -238,7 +258,7 @@ class TransactionCoordinator(Coordinator[LedTransactions]):
         return note.encode(image.bucket.bucket_id) if places else b""
 
     def _complete(self, led: LedTransactions, effect: EndDecided) -> bool:
-        """False if it cannot be logged at present."""
+        """Log that the transaction is complete. Return False if the shard cannot log at present."""
 
         def complete(shard: TransactionShard, waiter: Waiter) -> Result:
             requested = Requested(waiter, effect.transactional_id, effect.transaction.producer)
@@ -253,13 +273,14 @@ class TransactionCoordinator(Coordinator[LedTransactions]):
 
 
 def _is_final_refusal(outcome: Outcome) -> bool:
-    """Whether the producer, or its transaction, ends by this outcome. A verification may refuse some partitions."""
+    """Return whether an outcome is a refusal that the producer does not retry, for the whole request or for a partition."""
     if isinstance(outcome, ClusterError):
         return outcome.code not in PASSING
     return any(outcome.get("codes", {}).values())
 
 
 def _is_alive(led: LedTransactions, life: int) -> bool:
+    """Return whether the shard is serving, and has not been dropped since `life` was read from it."""
     return led.state is State.SERVING and led.life == life
 
 

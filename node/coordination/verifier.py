@@ -40,7 +40,10 @@ Waiting = tuple[Verdict, OnAnswer]
 
 
 class Verifier:
-    """Owned by the node. The number of waiting batches is limited by the number of requests at a time."""
+    """Checks with the transaction coordinator that a partition belongs to a producer's transaction, before a batch is appended.
+
+    It also answers such checks for other nodes. Owned by the node. The limit on concurrent requests limits the waiting batches.
+    """
 
     def __init__(
         self, node_id: NodeId, coordinator: TransactionCoordinator, cluster: ClusterView, peers: Peers, tasks: Tasks
@@ -50,8 +53,8 @@ class Verifier:
         self._cluster = cluster
         self._peers = peers
         self.tasks = tasks
-        self._waiting: dict[Asker, dict[GuardedPartition, list[Waiting]]] = {}
-        self._under_way: dict[tuple[Asker, GuardedPartition], list[Waiting]] = {}
+        self._waiting: dict[Asker, dict[GuardedPartition, list[Waiting]]] = {}  # not sent yet
+        self._under_way: dict[tuple[Asker, GuardedPartition], list[Waiting]] = {}  # sent, and not answered yet
         peers.serve_call(METHOD, self._on_call)
 
     def verify(
@@ -64,10 +67,10 @@ class Verifier:
         is_adding: bool,
         on_answer: OnAnswer = lambda code: None,
     ) -> Verdict:
-        """The code with which a batch of this guard is refused, or none.
+        """Start to check that `tp` is in the producer's transaction, and return a future of the coordinator's error code.
 
-        `on_answer` appends the batch. It is called for all that wait before any other request is handled: a later batch could
-        otherwise be appended first. It is not called if the verdict was cancelled.
+        `on_answer` appends the batch. It is called for all waiting batches before any other request is handled: a later batch
+        could otherwise be appended first. It is not called if the future was cancelled.
         """
         verdict: Verdict = asyncio.get_running_loop().create_future()
         asker, place = (transactional_id, producer, is_adding), (tp, guard)
@@ -81,6 +84,7 @@ class Verifier:
         return verdict
 
     async def _resolve(self, asker: Asker) -> None:
+        """Send one producer's waiting checks to the coordinator in one request, and deliver the result to each waiting batch."""
         places = self._waiting.pop(asker)
         self._under_way |= {(asker, place): waiting for place, waiting in places.items()}
         codes = [ErrorCode.coordinator_not_available] * len(places)
@@ -93,6 +97,7 @@ class Verifier:
                         _deliver(verdict, on_answer, code)
 
     async def _codes(self, question: Question) -> list[ErrorCode]:
+        """Send a question to the transaction's coordinator, local or remote, and return an error code for each partition."""
         image = self._cluster.image
         index = partition_of(question.transactional_id, image, TRANSACTIONS_TOPIC)
         state = None if index is None else image.partition(TRANSACTIONS_TOPIC, index)
@@ -107,7 +112,7 @@ class Verifier:
             return [ErrorCode.network_exception] * len(question.partitions)
 
     async def _answer(self, question: Question) -> list[ErrorCode]:
-        """The coordinator's side."""
+        """Answer a question as the coordinator, with an error code for each partition."""
         outcome = await self._outcome(question)
         if isinstance(outcome, ClusterError):
             return [outcome.code] * len(question.partitions)
@@ -115,8 +120,10 @@ class Verifier:
         return [codes.get(tp, ErrorCode.none) for tp in question.partitions]
 
     async def _outcome(self, question: Question) -> Outcome:
-        """Wait here until the producer's last transaction has ended. Otherwise leaders would repeat it, at the cost of a call
-        each time.
+        """Verify or add the partitions in the local coordinator.
+
+        Adding is retried briefly while the producer's previous transaction is being completed. Otherwise leaders would have to
+        retry, at the cost of a call each time.
         """
         for _ in range(BUSY_TRIES):
             outcome = await self._coordinator.add_partitions(
@@ -138,7 +145,7 @@ class Verifier:
 
 
 def _deliver(verdict: Verdict, on_answer: OnAnswer, code: ErrorCode) -> None:
-    """A bug that one batch meets must not keep others waiting."""
+    """Call `on_answer` with the code, and complete the verdict. An exception is only logged, so that other batches go on."""
     try:
         on_answer(code)
     except Exception:
@@ -147,7 +154,10 @@ def _deliver(verdict: Verdict, on_answer: OnAnswer, code: ErrorCode) -> None:
 
 
 def refusal(code: ErrorCode, tp: TopicPartition, *, knows_abortable: bool, knows_concurrent: bool) -> ClusterError | None:
-    """The refusal of a producer's first batch, in the form that its version understands; None if it may be appended."""
+    """Translate the coordinator's verification code into an error that the producer's version understands.
+
+    None means that the batch may be appended.
+    """
     if code is ErrorCode.none:
         return None
     sent = code

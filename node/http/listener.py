@@ -33,7 +33,10 @@ CONNECTIONS_MAX = 100
 
 
 class HttpListener:
-    """Owned by the node's process. `not_ready` returns what is missing, `warning` what an operator should repair, or None."""
+    """The node's HTTP server, for health checks, metrics and additional routes. Owned by the node's process.
+
+    `not_ready` returns why the node is not ready, and `warning` what an operator should repair; or None.
+    """
 
     def __init__(
         self,
@@ -47,9 +50,10 @@ class HttpListener:
         users_file: str = "",
         routes: Sequence[Route] = (),
     ) -> None:
-        """With `users_file`, /metrics demands one of its lines `NAME:PASSWORD`. `routes` check their clients themselves.
+        """Configure the server, which does not listen until `start`.
 
-        With `tls` and without `needs_tls`, clients choose between HTTP and HTTPS.
+        With `users_file`, /metrics demands one of its lines `NAME:PASSWORD`. `routes` check their clients themselves. With `tls`
+        and without `needs_tls`, clients choose between HTTP and HTTPS.
         """
         self._routes = routes
         self._tasks = tasks
@@ -65,7 +69,7 @@ class HttpListener:
         self.port = 0
 
     async def start(self, address: Address) -> None:
-        """Raises ConfigError if it cannot listen there."""
+        """Start to serve HTTP on `address`. Raises ConfigError if it cannot listen there."""
         routes = [Route("/healthz", self._healthz), Route("/readyz", self._readyz), Route("/metrics", self._metrics)]
         routes += self._routes
         # No headers of proxies: a client must not choose the address that ACLs see.
@@ -114,7 +118,7 @@ class HttpListener:
 
 
 def read_users(file: str) -> list[bytes]:
-    """The lines `NAME:PASSWORD` of the file. Raises ConfigError."""
+    """Read and validate the `NAME:PASSWORD` lines of the users who may read /metrics. Raises ConfigError."""
     try:
         with open(file, "rb") as opened:
             lines = list(text.byte_lines(opened, file))
@@ -139,7 +143,10 @@ def is_user(authorization: str, users: Sequence[bytes]) -> bool:
 
 
 class _Connection(H11Protocol):
-    """If there are too many, the oldest one makes room: an honest client needs milliseconds, and health checks must succeed."""
+    """An HTTP connection that records the client's certificate, and aborts the oldest connection if there are too many.
+
+    An honest client needs milliseconds, and health checks must succeed.
+    """
 
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
         self.began = self.loop.time()
@@ -154,7 +161,7 @@ class _Connection(H11Protocol):
 
 
 class _Server(uvicorn.Server):
-    """The node handles signals, not its HTTP listener."""
+    """A uvicorn server that leaves signals to the node, and runs until `is_over` is set."""
 
     def __init__(self, config: uvicorn.Config) -> None:
         super().__init__(config)

@@ -1,4 +1,4 @@
-"""Who a client of the schema registry is. It proves that by the same means as a client of the node's Kafka listeners.
+"""Authenticates the clients of the schema registry, by the same means as the clients of the node's Kafka listeners.
 
 Authorization: Basic    the password of SCRAM or PLAIN, or a delegation token
 Authorization: Bearer   a token of the identity provider, if the node offers OAUTHBEARER
@@ -28,7 +28,7 @@ BY_CERTIFICATE = "TLS"  # the mechanism, in metrics and in the audit log
 
 @dataclass(frozen=True, slots=True)
 class LoginRules:
-    """What the node's configuration says about clients of the registry."""
+    """The ways in which clients may log in to the schema registry, derived from the node's configuration."""
 
     allows_anonymous: bool = True
     takes_passwords: bool = True
@@ -48,19 +48,23 @@ class LoginRules:
 
     @property
     def challenge(self) -> str:
-        """The header WWW-Authenticate."""
+        """The value of the WWW-Authenticate header, which lists the accepted schemes. Empty if there are none."""
         schemes = [name for name, is_taken in (("Basic", self.takes_passwords), ("Bearer", self.takes_tokens)) if is_taken]
         return ", ".join(f'{scheme} realm="quorumlog"' for scheme in schemes)
 
     def missing(self) -> RegistryError:
-        """For a client that has to log in, and has not."""
+        """Return the 401 error for a client that has not logged in, which names the accepted credentials."""
         means = [("a user name and a password", self.takes_passwords), ("a bearer token", self.takes_tokens)]
         wanted = ", or ".join(words for words, is_taken in means if is_taken) or "a certificate"
         return RegistryError(Code.UNAUTHORIZED, f"A login is needed: {wanted}.")
 
 
 def _allows_anonymous(config: NodeConfig) -> bool:
-    """If no listener authenticates, nobody could log in: `config/risks.py` then demands consent for a port on the network."""
+    """Return whether the registry serves clients that do not log in.
+
+    It does if that is configured, or if a Kafka listener that is at least as exposed accepts them. It also does if no listener
+    authenticates, because nobody could log in. `config/risks.py` then demands consent for a port on the network.
+    """
     if config.allow_anonymous_registry_access or not config.authenticates_clients:
         return True
     is_local = is_loopback(parse_address("http_listen", config.http_listen).host)
@@ -68,7 +72,10 @@ def _allows_anonymous(config: NodeConfig) -> bool:
 
 
 async def log_in(client: Client, request: Request, rules: LoginRules, authenticator: Authenticator) -> None:
-    """Give the client its principal. Without credentials it stays anonymous. Raises RegistryError for wrong ones."""
+    """Authenticate an HTTP request by its Authorization header or certificate, and set the client's principal.
+
+    Without credentials the client stays anonymous. Raises RegistryError for wrong ones.
+    """
     scheme, _, secret = request.headers.get("authorization", "").partition(" ")
     scheme, secret = scheme.lower(), secret.strip()
     if (scheme == "basic" and rules.takes_passwords) or (scheme == "bearer" and rules.takes_tokens):

@@ -44,7 +44,10 @@ OF_IDS_AND_CONTEXTS = ("/contexts", "/schemas/guids/{guid}/ids", "/subjects/{sub
 
 
 class Permissions(Value, frozen=True):
-    """Lives for one request of a client that is no super user, on a node that enforces ACLs. Raises RegistryError."""
+    """Enforces the ACLs on one request to the schema registry, and filters its answer.
+
+    It is not used for super users, nor on a node without ACLs. Its checks raise RegistryError.
+    """
 
     authorizer: Authorizer
     client: Client
@@ -53,7 +56,7 @@ class Permissions(Value, frozen=True):
     call: Call  # without the body
 
     def check_path(self) -> None:
-        """What can be decided before the body is read."""
+        """Check the client's permission for the subject in the URL, or for a global change, before the body is read."""
         if name_in_context(self._subject):
             self._check(OPERATIONS[self.route.access], self._subject)
             if self.route.access is Access.REGISTER and self.call.flag("force"):  # it sets the compatibility level aside
@@ -64,7 +67,7 @@ class Permissions(Value, frozen=True):
             raise RegistryError(Code.FORBIDDEN, "User is denied operation ALTER_CONFIGS on the cluster")
 
     async def check_body(self, request: Request) -> None:
-        """The other subjects that the request uses."""
+        """Check the permissions that the body and the query require: for aliases, referenced schemas and the mode IMPORT."""
         if (self.route.method, self.route.path) == ("PUT", "/config/{subject}"):
             alias = _object(request).get("alias")
             if isinstance(alias, str) and alias:  # the permissions of this name would apply to the other subject
@@ -78,7 +81,7 @@ class Permissions(Value, frozen=True):
             await self._check_references(await self._referred_to_by(self._unresolved(request)))
 
     async def answer(self, request: Request) -> Answer:
-        """Without the subjects that the client may not read: for it, they do not exist."""
+        """Serve the request, and remove from the answer the subjects that the client may not read, as if they did not exist."""
         if self._is_confined:
             request = _with_query(request, fetchMaxId="")
             if self.route.path in OF_IDS_AND_CONTEXTS:
@@ -102,7 +105,7 @@ class Permissions(Value, frozen=True):
         return answer if is_text else Answer(200, rendered(self._without_hidden(json.loads(answer.body))))
 
     def check_any(self) -> None:
-        """Whether the client may read any subject."""
+        """Raise RegistryError unless the client may read at least one subject."""
         if not self.authorizer.allows_any(self.client, Operation.DESCRIBE, ResourceType.TOPIC):
             self._check(Operation.DESCRIBE, WILDCARD)
 
@@ -116,7 +119,10 @@ class Permissions(Value, frozen=True):
             raise RegistryError(Code.FORBIDDEN, message)
 
     def _not_found(self) -> RegistryError:
-        """In the words that the registry has for an unknown schema: it writes the id 007 as 7."""
+        """Return the registry's own error for an unknown schema, so that a hidden schema looks the same.
+
+        The id 007 is written as 7.
+        """
         return schema_not_found(int(self.call.path["id"]) if "id" in self.call.path else self.call.path.get("guid"))
 
     def _may_read(self, subject: str) -> bool:
@@ -126,7 +132,7 @@ class Permissions(Value, frozen=True):
         return self._may_read(item if isinstance(item, str) else item["subject"])
 
     def _without_hidden(self, item: Any) -> Any:
-        """A schema can belong to several subjects, and a subject can have other names."""
+        """Return an item of an answer without the subjects and aliases that the client may not read."""
         if not isinstance(item, dict):
             return item
         if "subject" in item and not self._may_read(item["subject"]):
@@ -137,14 +143,16 @@ class Permissions(Value, frozen=True):
 
     @property
     def _is_confined(self) -> bool:
+        """Whether the client belongs to a tenant."""
         return self.authorizer.tenant_of(self.client) is not None
 
     async def _check_id(self, request: Request) -> None:
+        """Raise the error for an unknown schema unless the requested id belongs to a subject that the client may read."""
         if not any(map(self._may_read, await self._listed(_with_query(request, deleted="true")))):
             raise self._not_found()
 
     async def _own_part(self, request: Request) -> Answer:
-        """Of a list of contexts or ids."""
+        """Serve a list of contexts or schema ids, reduced to those of the subjects that the client may read."""
         answer = await self.serve(_with_query(request, offset="", limit=""))
         if answer.status != 200:
             return answer
@@ -164,14 +172,14 @@ class Permissions(Value, frozen=True):
         return any(map(self._may_read, await self._listed(Request("GET", f"/schemas/ids/{number}/subjects", query))))
 
     async def _listed(self, question: Request) -> list[str]:
-        """The subjects in the answer."""
+        """Request a list from the registry, and return the names of all its subjects. Empty if the request is refused."""
         answer = await self._ask(_with_query(question, offset="", limit=""))
         return (
             [one if isinstance(one, str) else one["subject"] for one in json.loads(answer.body)] if answer.status == 200 else []
         )
 
     async def _ask(self, question: Request) -> Answer:
-        """Raises RegistryError if the registry cannot answer."""
+        """Send a request to the registry, and return its answer. Raises RegistryError for a server error (5xx)."""
         answer = await self.serve(question)
         if answer.status >= 500:
             body = json.loads(answer.body)
@@ -181,7 +189,7 @@ class Permissions(Value, frozen=True):
     # --- references
 
     async def _check_references(self, places: Iterable[SubjectVersion]) -> None:
-        """The client must be allowed to read these versions, and those to which they refer."""
+        """Check that the client may read these schema versions, and all that they refer to, directly or indirectly."""
         waiting, seen = list(places), set[SubjectVersion]()
         while waiting:
             subject, number = place = waiting.pop()
@@ -193,14 +201,14 @@ class Permissions(Value, frozen=True):
                 waiting += await self._referred_to_by(_version_request(subject, number))
 
     def _unresolved(self, request: Request) -> Request:
-        """A question whose answer names the references of the schemas that the answer to the request can contain."""
+        """Build a request whose answer lists the references of the schemas that the answer to `request` can contain."""
         if request.method != "GET":  # a new version can be made of an earlier one
             return _version_request(self._subject, self.call.path.get("version", "latest"))
         path = request.path.rstrip("/").removesuffix("/schema") if self.route.path.endswith("/schema") else request.path
         return _with_query(replace(request, path=path), format="", offset="", limit="")
 
     async def _referred_to_by(self, question: Request) -> list[SubjectVersion]:
-        """Nothing if there is no such schema, or the client will not see it."""
+        """Return the subject versions to which the schemas in the answer to a request refer. Hidden schemas are skipped."""
         answer = await self._ask(_with_query(question, referenceFormat="qualified"))
         if answer.status != 200 or (answer.about and not any(map(self._may_read, answer.about))):
             return []
@@ -217,7 +225,7 @@ def topic_of(subject: str) -> str:
 
 
 def _object(request: Request) -> dict[str, Any]:
-    """Empty if the body is no object: the registry refuses it then."""
+    """Parse the request's body as a JSON object. Return an empty one if it is invalid: the registry then refuses the request."""
     try:
         return request.call.object()
     except RegistryError:
@@ -236,5 +244,8 @@ def _version_request(subject: str, version: int | str) -> Request:
 
 
 def _with_query(request: Request, **values: str) -> Request:
-    """The last value of a name applies, and an empty one is the default."""
+    """Return the request with these query parameters appended.
+
+    They override earlier values, and an empty one means the default.
+    """
     return replace(request, query=f"{request.query}&{urlencode(values)}")

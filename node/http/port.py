@@ -26,7 +26,10 @@ ACCEPT_PAUSE_S = 0.5  # after the system has refused a connection, for example b
 
 
 class HttpPort:
-    """Owned by the HTTP listener. It owns `bound`, and each connection until a protocol has it."""
+    """The listening socket of the HTTP server, which accepts clients with or without TLS.
+
+    Owned by `HttpListener`. It owns `bound`, and each connection until a protocol has it.
+    """
 
     def __init__(
         self,
@@ -68,6 +71,7 @@ class HttpPort:
                 await cancelled(next(iter(self._beginning)))
 
     async def _begin(self, accepted: socket.socket) -> None:
+        """Find out whether an accepted client uses TLS, perform the handshake if so, and hand the connection to a protocol."""
         with suppress(OSError), ExitStack() as owned:  # also a timeout, and a failed handshake
             owned.enter_context(accepted)
             async with asyncio.timeout(BEGIN_TIMEOUT_S):
@@ -80,7 +84,7 @@ class HttpPort:
 
 
 async def _first_byte(accepted: socket.socket) -> bytes:
-    """It stays in the socket. Raises OSError."""
+    """Wait for the client's first byte, and return it without removing it from the socket. Raises OSError."""
     loop, is_readable = asyncio.get_running_loop(), asyncio.Event()
     loop.add_reader(accepted.fileno(), is_readable.set)
     try:

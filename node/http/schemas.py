@@ -1,6 +1,6 @@
 """The schema registry over HTTP, with the paths and content types of Confluent's.
 
-request -> who the client is (login.py) -> what it may do (permissions.py) -> SchemaRegistry.serve -> what it may see of that
+request -> authentication (login.py) -> authorization (permissions.py) -> SchemaRegistry.serve -> the answer is filtered
 """
 
 import asyncio
@@ -45,7 +45,7 @@ START_TIMEOUT_S = 15.0
 
 
 class SchemaRoutes:
-    """Owned by the node's process."""
+    """The HTTP routes of the schema registry, which authenticate and authorize each request. Owned by the node's process."""
 
     def __init__(
         self,
@@ -57,8 +57,9 @@ class SchemaRoutes:
         on_change: Callable[[Client, str, str | None], None] = lambda *_: None,
         is_open: asyncio.Event | None = None,
     ) -> None:
-        """`on_change` is called with the client of each request that changes something, the request, and the reason of a refusal.
+        """Create the routes, which pass permitted requests to `serve`.
 
+        `on_change` is called with the client of each request that changes something, the request, and the reason of a refusal.
         Requests wait for `is_open`: until then the node may not know the present users and ACLs.
         """
         self._serve = serve
@@ -72,7 +73,7 @@ class SchemaRoutes:
         self.routes = [Route("/", self._root), Route("/{rest:path}", self._handle, methods=METHODS)]
 
     async def _root(self, _request: HttpRequest) -> Response:
-        """Clients send this request to see whether the registry is there."""
+        """Answer `/` with an empty object. Clients request it to see whether the registry is there."""
         return Response(b"{}", media_type=DEFAULT_TYPE)
 
     async def _handle(self, request: HttpRequest) -> Response:
@@ -95,6 +96,7 @@ class SchemaRoutes:
         return Response(answer.body, answer.status, headers, media_type=content_type or DEFAULT_TYPE)
 
     async def _answer(self, request: HttpRequest) -> Answer:
+        """Find the request's route, wait until the node is open to clients, authenticate the client, and serve the request."""
         sent = Request(
             "GET" if request.method == "HEAD" else request.method,
             request.scope["raw_path"].decode("ascii", "replace").partition("?")[0],
@@ -117,7 +119,10 @@ class SchemaRoutes:
             raise self._rules.missing() if error.code is Code.FORBIDDEN and client.principal == ANONYMOUS else error from None
 
     async def _permitted(self, client: Client, route: Found, call: Call, sent: Request, request: HttpRequest) -> Answer:
-        """The body is read last: a client without permission costs no memory."""
+        """Authorize and serve a request, and report a change to `on_change`.
+
+        The path is checked before the body is read, so that a client without permission costs no memory.
+        """
         policy = self._authorizer.policy
         if not policy.is_enforced or str(client.principal) in policy.super_users or route.path in FOR_ALL:
             sent = replace(sent, body=await _body(request))
@@ -136,7 +141,10 @@ class SchemaRoutes:
 
 
 def _described(route: Found, request: Request) -> str:
-    """For the audit log: with the query, and with the settings that weaken or redirect a subject. Rules can contain secrets."""
+    """Describe a request for the audit log: method, path, query, and the settings that weaken or redirect a subject.
+
+    The rest of the body is left out, because rules can contain secrets.
+    """
     text = f"{request.method} {request.path}" + (f"?{request.query}" if request.query else "")
     if request.method == "PUT" and route.path.startswith(("/config", "/mode")):
         with suppress(RegistryError):
@@ -145,7 +153,7 @@ def _described(route: Found, request: Request) -> str:
 
 
 async def _body(request: HttpRequest) -> bytes:
-    """Raises RegistryError if it is too large."""
+    """Read the body of an HTTP request. Raises RegistryError if it is too large."""
     pieces, size = [], 0
     async for piece in request.stream():
         size += len(piece)
@@ -156,12 +164,15 @@ async def _body(request: HttpRequest) -> bytes:
 
 
 def _takes_all(headers: Headers) -> bool:
-    """Old Java clients fail at properties that they do not know. They do not name the types that they accept."""
+    """Return whether the client's headers show that it tolerates unknown properties in answers.
+
+    Old Java clients do not. They can be recognized because they do not name the types that they accept.
+    """
     return "application/vnd.schemaregistry" in headers.get("accept", "") or any(name in headers for name in NEWER_CLIENTS)
 
 
 def _content_type(accept: str) -> str | None:
-    """The first type that the client accepts; None if there is none."""
+    """Choose the response's content type from an Accept header. None if the client accepts no type that the registry has."""
     accepted = [part.partition(";")[0].strip().lower() for part in accept.split(",")]
     found = next((kind for kind in accepted if kind in TYPES), None)
     return DEFAULT_TYPE if found is None and any(kind in ("", "application/*") or kind[0] == "*" for kind in accepted) else found
