@@ -48,7 +48,8 @@ async def dial_tcp(host: str, port: int, tls: Tls | None) -> Line:
 
 class _TcpLine:
     def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        self._reader, self._writer = reader, writer
+        self._reader = reader
+        self._writer = writer
 
     async def exchange(self, frame: bytes, bytes_max: int) -> bytes:
         if self._writer.is_closing():

@@ -107,7 +107,8 @@ class RealDisk:
             os.mkdir(full_path, 0o700)
 
     def rename(self, old: str, new: str) -> None:
-        source, target = self._resolve(old), self._resolve(new)
+        source = self._resolve(old)
+        target = self._resolve(new)
         with _storage_errors(f"rename {old} to", new):
             os.rename(source, target)
             for directory in sorted({os.path.dirname(source), os.path.dirname(target)}):
@@ -299,7 +300,8 @@ class _Syncs:
     __slots__ = ("_error", "_lock", "_on_failed", "_path")
 
     def __init__(self, path: str, on_failed: Callable[[], None]) -> None:
-        self._path, self._on_failed = path, on_failed
+        self._path = path
+        self._on_failed = on_failed
         self._lock = threading.Lock()
         self._error: OSError | None = None
 
@@ -322,11 +324,11 @@ def _write_all(fd: int, buffers: Sequence[Buffer]) -> int:
         count = os.writev(fd, buffers[:_BUFFERS_PER_CALL])
         missing -= count
         if missing:
-            buffers = _behind(buffers, count)
+            buffers = _skip_bytes(buffers, count)
     return size
 
 
-def _behind(buffers: Sequence[Buffer], count: int) -> list[Buffer]:
+def _skip_bytes(buffers: Sequence[Buffer], count: int) -> list[Buffer]:
     """Return the buffers without their first `count` bytes."""
     for index, buffer in enumerate(buffers):
         if count < len(buffer):

@@ -33,8 +33,8 @@ class FileSystem:
     def sync(self) -> None:
         """Make all files of the file system durable. Blocks without holding the GIL. Raises OSError."""
         if _LIBC.syncfs(self._fd) != 0:
-            number = ctypes.get_errno()
-            raise OSError(number, os.strerror(number))
+            error_number = ctypes.get_errno()
+            raise OSError(error_number, os.strerror(error_number))
 
     def close(self) -> None:
         if self._fd >= 0:

@@ -102,7 +102,8 @@ class GrpcPeers:
     # Call others
 
     async def connect(self, node_id: NodeId, service: str, timeout_s: float) -> PeerStream:
-        address, link = self._address_of(node_id), Link(self._buffer)
+        address = self._address_of(node_id)
+        link = Link(self._buffer)
         try:
             async with asyncio.timeout(timeout_s):
                 return await self._open(link, node_id, address, STREAMS + service)
@@ -113,7 +114,8 @@ class GrpcPeers:
             raise
 
     async def call(self, node_id: NodeId, method: str, request: bytes, timeout_s: float) -> bytes:
-        address, hello = self._address_of(node_id), self._hello(node_id)
+        address = self._address_of(node_id)
+        hello = self._hello(node_id)
         credentials = self._tls.credentials if self._tls else None
         try:
             return await self._calls.call(
@@ -152,7 +154,8 @@ class GrpcPeers:
 
     async def _open(self, link: Link, node_id: NodeId, address: tuple[str, int], path: str) -> OpenedStream:
         """Connect to a node, open a stream on `path`, and exchange hellos."""
-        name, tls = node_name(node_id), self._tls.of_client if self._tls else None
+        name = node_name(node_id)
+        tls = self._tls.of_client if self._tls else None
         headers = request_headers(path, self._hello(node_id).to_metadata(), authority=name, uses_tls=tls is not None)
         stream = OpenedStream(node_id, link, link.open(headers))
         host, port = address
@@ -174,7 +177,8 @@ class GrpcPeers:
     # Answer others
 
     def _on_request(self, link: Link, stream_id: int, fields: Fields) -> None:
-        if (refusal := http_refusal(fields)) is not None:
+        refusal = http_refusal(fields)
+        if refusal is not None:
             link.finish(stream_id, refusal)
             return
         try:

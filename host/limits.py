@@ -10,7 +10,8 @@ USUAL_OPEN_FILES = 1024  # a limit of at least this is the system's default or t
 
 def allow_enough_open_files() -> None:
     """Raise the process's soft limit on open files to OPEN_FILES, if it is below the usual 1024."""
-    if (resource := optional_module("resource")) is None:
+    resource = optional_module("resource")
+    if resource is None:
         return
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     if 0 <= soft < USUAL_OPEN_FILES:

@@ -67,7 +67,7 @@ class BucketObjects:
                 self._writer = writer
 
     async def put_verified(self, key: str, data: Buffer) -> None:
-        is_stored = await self._probe(key, data)
+        is_stored = await self._put_probing_checksums(key, data)
         is_checked = self._checks_checksum
         async with self._call("write", key):
             if not is_stored:
@@ -121,7 +121,8 @@ class BucketObjects:
                 raise refusal
 
     async def delete_many(self, keys: Sequence[str]) -> None:
-        if not (paths := [self._prefix + key for key in check_keys(keys)]):
+        paths = [self._prefix + key for key in check_keys(keys)]
+        if not paths:
             return
         async with self._call("delete", keys[0]):
             refusal = None
@@ -132,16 +133,17 @@ class BucketObjects:
                 self._has_bulk_delete = False
 
     async def list(self, folder: str = "") -> Sequence[ObjectInfo]:
-        return sorted([one async for page in self.list_pages(folder) for one in page])
+        return sorted([info async for page in self.list_pages(folder) for info in page])
 
     async def list_pages(self, folder: str = "", *, after: str = "") -> AsyncIterator[Sequence[ObjectInfo]]:
         start = self._prefix + check_folder(folder)
         pages = self._client.list(start or None, offset=self._prefix + after if after else None, chunk_size=PAGE_KEYS_MAX)
         while True:
             async with self._call("list", folder):
-                if not (entries := await self._request(lambda: next(pages, ()))):
+                entries = await self._request(lambda: next(pages, ()))
+                if not entries:
                     return
-                page = await self._objects([one for one in entries if one["path"].startswith(start)])
+                page = await self._object_infos([entry for entry in entries if entry["path"].startswith(start)])
             if page:
                 yield page
 
@@ -171,7 +173,7 @@ class BucketObjects:
                 return
         await self._request(client.put, self._path(key), data, use_multipart=False)
 
-    async def _probe(self, key: str, data: Buffer) -> bool:
+    async def _put_probing_checksums(self, key: str, data: Buffer) -> bool:
         """Upload an object while testing which checksums the server verifies. Return False, without an upload, if no test is due.
 
         The aim is the cheapest checksum that the server verifies, or else the cheapest that it accepts. For example, with a
@@ -195,21 +197,23 @@ class BucketObjects:
                     return failure  # also a status 500 or a closed connection, which a wrong checksum may cause each time
             return None
 
-        left, self._unprobed = self._unprobed, []  # other puts are read back meanwhile
-        if not left:
+        untested, self._unprobed = self._unprobed, []  # other puts are read back meanwhile
+        if not untested:
             return False
         try:
-            for number, checksum in enumerate(left, 1):
-                if (refusal := await refusal_of(checksum.wrong)) is None:
+            for number, checksum in enumerate(untested, 1):
+                refusal = await refusal_of(checksum.wrong)
+                if refusal is None:
                     self._verified_writer = checksum.right if self._verified_writer is self._client else self._verified_writer
-                    self._unprobed = left[number:]
+                    self._unprobed = untested[number:]
                     return True
                 if refusal.is_wrong_checksum and not await refusal_of(checksum.right):
-                    self._verified_writer, self._checks_checksum = checksum.right, True
+                    self._verified_writer = checksum.right
+                    self._checks_checksum = True
                     return True
             await self.put(key, data)  # if this fails, too, the refusals say nothing about checksums
         except BaseException:
-            self._unprobed = left
+            self._unprobed = untested
             raise
         return True
 
@@ -243,17 +247,17 @@ class BucketObjects:
         if locked := next(filter(None, (await _for_each(keys, lock_of)).values()), None):
             raise locked
 
-    async def _objects(self, entries: Sequence[Mapping[str, Any]]) -> Sequence[ObjectInfo]:
+    async def _object_infos(self, entries: Sequence[Mapping[str, Any]]) -> Sequence[ObjectInfo]:
         """Convert the entries of a listing to `ObjectInfo`, leaving out the markers of folders.
 
         A web console creates a folder as an empty object `NAME/`. obstore lists it as `NAME`, which does not exist.
         """
-        found = [
-            ObjectInfo(one["path"].removeprefix(self._prefix), one["size"], int(one["last_modified"].timestamp() * 1000))
-            for one in entries
+        objects = [
+            ObjectInfo(entry["path"].removeprefix(self._prefix), entry["size"], int(entry["last_modified"].timestamp() * 1000))
+            for entry in entries
         ]
-        sizes = await _for_each([one.key for one in found if not one.size], self._size_or_none)
-        return [one for one in found if one.size or sizes[one.key] == 0]
+        sizes = await _for_each([info.key for info in objects if not info.size], self._size_or_none)
+        return [info for info in objects if info.size or sizes[info.key] == 0]
 
     async def _request(self, function: Callable[..., T], *arguments: Any, **options: Any) -> T:
         """Call a blocking function of obstore in a thread, and wrap its errors in `Failure`."""

@@ -27,9 +27,9 @@ _ONE_WORD_VARIABLES = {
     "s3": re.compile(r"AWS_(ACCESS_KEY_ID|SECRET_ACCESS_KEY|SESSION_TOKEN|(DEFAULT_)?REGION)"),
     "az": re.compile(r"AZURE_(STORAGE_)?(ACCOUNT_NAME|(ACCOUNT|ACCESS|SAS)_KEY|(SAS_)?TOKEN|CLIENT_(ID|SECRET)|TENANT_ID)"),
 }
-_OF_ACCOUNT = re.compile(r"(AWS_(?!(DEFAULT_)?REGION$|CA_BUNDLE$)|AZURE_|GOOGLE_).*|SERVICE_ACCOUNT")
+_ACCOUNT_VARIABLE = re.compile(r"(AWS_(?!(DEFAULT_)?REGION$|CA_BUNDLE$)|AZURE_|GOOGLE_).*|SERVICE_ACCOUNT")
 _CERTIFICATE = re.compile(rb"-----BEGIN CERTIFICATE-----.*?-----END CERTIFICATE-----", re.DOTALL)
-_ENVIRONMENT = threading.Lock()
+_ENVIRONMENT_LOCK = threading.Lock()
 
 
 class Checksum(NamedTuple):
@@ -49,9 +49,9 @@ class Clients:
     def __init__(self, url: ObjectUrl, credentials: Mapping[str, str], *, timeout_s: float) -> None:
         self._url = url
         self._timeout = timedelta(seconds=timeout_s)
-        with _ENVIRONMENT, _without_account_variables() if credentials else nullcontext():
+        with _ENVIRONMENT_LOCK, _without_account_variables() if credentials else nullcontext():
             _check_environment(url.scheme)
-            variables = {name: value for name, value in os.environ.items() if _OF_ACCOUNT.fullmatch(name)}
+            variables = {name: value for name, value in os.environ.items() if _ACCOUNT_VARIABLE.fullmatch(name)}
             secrets = [*credentials.values(), *(value for name, value in variables.items() if _SECRET_VARIABLE.fullmatch(name))]
             self.secrets = sorted(filter(None, secrets), key=len, reverse=True)
             self._config, self._options = _settings(url, credentials)
@@ -65,9 +65,9 @@ class Clients:
                 self.checksums = (self._checksum("crc64nvme", 8, unsigned_payload=unsigned), self._checksum("sha256", 32))
 
     def _checksum(self, name: str, size: int, **config: str) -> Checksum:
-        named = {"x-amz-sdk-checksum-algorithm": name.upper()}
-        wrong = {**named, f"x-amz-checksum-{name}": base64.b64encode(b"?" * size).decode()}
-        return Checksum(self._client(named, checksum_algorithm=name, **config), self._client(wrong, **config))
+        algorithm_header = {"x-amz-sdk-checksum-algorithm": name.upper()}
+        wrong_headers = {**algorithm_header, f"x-amz-checksum-{name}": base64.b64encode(b"?" * size).decode()}
+        return Checksum(self._client(algorithm_header, checksum_algorithm=name, **config), self._client(wrong_headers, **config))
 
     def _client(self, headers: Mapping[str, str] | None = None, **config: str) -> Client:
         try:
@@ -88,7 +88,7 @@ def _without_account_variables() -> Iterator[None]:
 
     obstore reads the environment when a client is created, and has no setting that removes a value, such as a session token.
     """
-    hidden = {name: os.environ.pop(name) for name in list(os.environ) if _OF_ACCOUNT.fullmatch(name)}
+    hidden = {name: os.environ.pop(name) for name in list(os.environ) if _ACCOUNT_VARIABLE.fullmatch(name)}
     try:
         yield
     finally:
@@ -100,7 +100,7 @@ def _settings(url: ObjectUrl, credentials: Mapping[str, str]) -> tuple[dict[str,
     config = {**url.options, **credentials}
     endpoint = _endpoint(url.scheme, config)
     if url.scheme == "s3" and endpoint:
-        _check_place_of_bucket(url.bucket, endpoint, config)
+        _check_bucket_in_endpoint(url.bucket, endpoint, config)
         _require_keys(str(url), endpoint, config)
         config["endpoint"] = config["aws_endpoint_url_s3"] = endpoint  # else AWS_ENDPOINT_URL_S3 would override the URL
     options: dict[str, object] = {"allow_http": True} if endpoint.startswith("http://") else {}
@@ -111,12 +111,12 @@ def _settings(url: ObjectUrl, credentials: Mapping[str, str]) -> tuple[dict[str,
 
 def _certificates(ca_file: str) -> bytes:
     try:
-        found = _CERTIFICATE.findall(Path(ca_file).read_bytes())
+        certificates = _CERTIFICATE.findall(Path(ca_file).read_bytes())
     except OSError as error:
         raise ObjectStoreError(f"cannot read the CA of the object store from {ca_file}: {error.strerror}") from None
-    if not found:
+    if not certificates:
         raise ObjectStoreError(f"cannot read the CA of the object store from {ca_file}: it has no certificate in PEM format")
-    return b"\n".join(found)
+    return b"\n".join(certificates)
 
 
 def _check_environment(scheme: str) -> None:
@@ -142,7 +142,7 @@ def _is_on(config: Mapping[str, str], name: str) -> bool:
     return config.get(name, os.environ.get(f"AWS_{name.upper()}", "")).lower() in ("true", "1", "on", "yes", "y")
 
 
-def _check_place_of_bucket(bucket: str, endpoint: str, config: Mapping[str, str]) -> None:
+def _check_bucket_in_endpoint(bucket: str, endpoint: str, config: Mapping[str, str]) -> None:
     """Raise ObjectStoreError if the endpoint lacks the bucket's name in virtual-hosted style, or repeats it in path style.
 
     With these mistakes the server would take the prefix for the bucket, or the bucket for a part of the prefix.

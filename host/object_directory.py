@@ -40,7 +40,7 @@ THREADS = 8  # a separate pool: a file server that hangs must not block the thre
 _SORTED_AT_ONCE = 4096
 _CANNOT_COPY = (errno.EXDEV, errno.ENOSYS, errno.EOPNOTSUPP, errno.EINVAL, errno.EPERM)
 _UNFINISHED = "~"
-_OF_FILE_SYSTEM = ("lost+found", ".snapshot")  # at the top of a new mount
+_FILE_SYSTEM_FOLDERS = ("lost+found", ".snapshot")  # at the top of a new mount
 
 
 class DirectoryObjects:
@@ -119,15 +119,17 @@ class DirectoryObjects:
             await self._run("delete", keys[0], lambda: self._remove(check_keys(keys)))
 
     async def list(self, folder: str = "") -> Sequence[ObjectInfo]:
-        return [one async for page in self.list_pages(folder) for one in page]
+        return [info async for page in self.list_pages(folder) for info in page]
 
     async def list_pages(self, folder: str = "", *, after: str = "") -> AsyncIterator[Sequence[ObjectInfo]]:
-        found = self._walk(check_folder(folder), after)
-        while page := await self._run("list", folder, lambda: list(islice(found, PAGE_KEYS_MAX))):
+        objects = self._walk(check_folder(folder), after)
+        while page := await self._run("list", folder, lambda: list(islice(objects, PAGE_KEYS_MAX))):
             yield page
 
     async def folders(self, folder: str = "") -> Sequence[str]:
-        return await self._run("list", folder, lambda: sorted(e.name for e in self._entries(check_folder(folder)) if e.is_dir()))
+        return await self._run(
+            "list", folder, lambda: sorted(entry.name for entry in self._entries(check_folder(folder)) if entry.is_dir())
+        )
 
     def close(self) -> None:
         self._threads.close()
@@ -160,28 +162,29 @@ class DirectoryObjects:
 
     def _remove(self, keys: Sequence[str]) -> None:
         """Delete the files of these keys, and sync their directories. ObjectLocked is raised after the others are deleted."""
-        changed, locked = set(), None
+        changed_directories = set()
+        lock_error = None
         for path in map(self._root.joinpath, keys):
             try:
                 path.unlink()
-                changed.add(path.parent)
+                changed_directories.add(path.parent)
             except OSError as error:
                 if error.errno == errno.EPERM:  # an immutable file; a missing permission is EACCES
-                    locked = ObjectLocked(f"cannot delete {path}: {error.strerror} (the object is locked)")
+                    lock_error = ObjectLocked(f"cannot delete {path}: {error.strerror} (the object is locked)")
                 elif error.errno != errno.ENOENT:
                     raise ObjectStoreError(f"cannot delete {path}: {error.strerror}") from None
-        for directory in changed:
+        for directory in changed_directories:
             sync_directory(directory)
-        if locked:
-            raise locked
+        if lock_error:
+            raise lock_error
 
     def _entries(self, prefix: str) -> Iterator[os.DirEntry[str]]:
         with suppress(FileNotFoundError, NotADirectoryError), os.scandir(self._root / prefix) as entries:
-            yield from (entry for entry in entries if prefix or entry.name not in _OF_FILE_SYSTEM)
+            yield from (entry for entry in entries if prefix or entry.name not in _FILE_SYSTEM_FOLDERS)
 
     def _walk(self, prefix: str, after: str) -> Iterator[ObjectInfo]:
         """Yield the objects below the folder `prefix` whose keys are greater than `after`, sorted by key."""
-        for name in _in_order(f"{entry.name}/" if entry.is_dir() else entry.name for entry in self._entries(prefix)):
+        for name in _sorted_in_runs(f"{entry.name}/" if entry.is_dir() else entry.name for entry in self._entries(prefix)):
             key = prefix + name
             if name.endswith("/"):
                 yield from self._walk(key, after)
@@ -247,7 +250,7 @@ def _copy(source: BinaryIO, target: BinaryIO, size: int) -> None:
         size -= copied
 
 
-def _in_order(names: Iterator[str]) -> Iterator[str]:
+def _sorted_in_runs(names: Iterator[str]) -> Iterator[str]:
     """Return the names in sorted order, without holding the GIL for long.
 
     Sorting or freeing a long list holds the GIL, so short sorted lists are merged, and emptied on the way.

@@ -15,7 +15,7 @@ _SIGNATURE = re.compile(r"(?<=Signature=)\w+")  # with it, the request could be 
 # obstore's preamble repeats the key, and with a long one it leaves no room for the cause.
 _PREAMBLE = re.compile(r"^Generic .*?Error performing [A-Z]+ (https?://[^\s/?]+)\S* in .*? - ")
 _STATUS = re.compile(r"status code: (\d{3})")
-_PLACE = re.compile(r"https?://\S*|(?<=location )\S+|(?<=path )\S+")
+_URL_OR_PATH = re.compile(r"https?://\S*|(?<=location )\S+|(?<=path )\S+")
 _ELEMENTS = ("Code", "Message", "Details", "Region")
 _NO_BUCKET = "NoSuchBucket|ContainerNotFound"
 _WRONG_CHECKSUM = "BadDigest|XAmzContentChecksumMismatch"
@@ -52,9 +52,9 @@ class Failure(Exception):
     def __init__(self, error: BaseException) -> None:
         text, _, details = str(error).partition("\n\nDebug source:")
         self._kind = type(error)
-        self._status = int(found[1]) if (found := _STATUS.search(text)) else 0
+        self._status = int(match[1]) if (match := _STATUS.search(text)) else 0
         # Of a server's response only these elements are kept: the rest may repeat the signed request.
-        elements = [found[1] for name in _ELEMENTS if (found := re.search(f"<{name}>([^<\n]+)", text))]
+        elements = [match[1] for name in _ELEMENTS if (match := re.search(f"<{name}>([^<\n]+)", text))]
         if elements:
             text = ": ".join(elements + re.findall(r"Request date header too \w+", text))
         elif reasons := re.findall(r'(?:message: "|error: (?=Invalid))([^"}]*)', details):
@@ -63,7 +63,7 @@ class Failure(Exception):
 
     @property
     def is_missing(self) -> bool:
-        return issubclass(self._kind, FileNotFoundError) and not self._says(_NO_BUCKET)
+        return issubclass(self._kind, FileNotFoundError) and not self._matches(_NO_BUCKET)
 
     @property
     def is_beyond_end(self) -> bool:
@@ -71,16 +71,16 @@ class Failure(Exception):
 
     @property
     def is_unsupported(self) -> bool:
-        return self._status in (HTTPStatus.NOT_IMPLEMENTED, HTTPStatus.METHOD_NOT_ALLOWED) or self._says("NotImplemented")
+        return self._status in (HTTPStatus.NOT_IMPLEMENTED, HTTPStatus.METHOD_NOT_ALLOWED) or self._matches("NotImplemented")
 
     @property
     def is_wrong_checksum(self) -> bool:
-        return self._says(_WRONG_CHECKSUM)
+        return self._matches(_WRONG_CHECKSUM)
 
     @property
     def may_lack_checksum(self) -> bool:
         """Whether the server may have refused the request because it had no checksum."""
-        return self._says("InvalidRequest|MissingContentMD5")
+        return self._matches("InvalidRequest|MissingContentMD5")
 
     @property
     def is_throttled(self) -> bool:
@@ -89,18 +89,18 @@ class Failure(Exception):
     @property
     def is_temporary(self) -> bool:
         is_busy = self._status >= HTTPStatus.INTERNAL_SERVER_ERROR or self.is_throttled
-        return (is_busy and not self.is_unsupported) or self._says(_TEMPORARY) or self._is_unreachable
+        return (is_busy and not self.is_unsupported) or self._matches(_TEMPORARY) or self._is_unreachable
 
     @property
     def _is_unreachable(self) -> bool:
-        return not self._status and self._says("HTTP error") and not self._explanation()
+        return not self._status and self._matches("HTTP error") and not self._explanation()
 
     def error(self, action: str, where: str, secrets: Sequence[str]) -> ObjectStoreError:
         """Return the ObjectStoreError of the matching subclass, with a message in which the `secrets` are hidden."""
         if action == "read" and self.is_missing:
             return NoSuchObject(f"{where} does not exist")
         text = f"cannot {action} {where}: {self._cause(secrets)}"
-        if self._says(_LOCKED):
+        if self._matches(_LOCKED):
             return ObjectLocked(text)
         if self._is_unreachable:
             return StoreUnreachable(text)
@@ -111,18 +111,19 @@ class Failure(Exception):
         return ObjectStoreError(text)
 
     def _cause(self, secrets: Sequence[str]) -> str:
-        text, explanation = _PREAMBLE.sub(r"\1: ", self._text), self._explanation()
+        text = _PREAMBLE.sub(r"\1: ", self._text)
+        explanation = self._explanation()
         for secret in secrets:
             text = text.replace(secret, "[hidden]")
         text = " ".join(_SIGNATURE.sub("[hidden]", _QUERY.sub(r"\1", text)).split())[:CAUSE_LENGTH_MAX]
         return f"{text} ({explanation})" if explanation else text
 
     def _explanation(self) -> str:
-        return next((words for pattern, words in _EXPLANATIONS if self._says(pattern)), "")
+        return next((explanation for pattern, explanation in _EXPLANATIONS if self._matches(pattern)), "")
 
-    def _says(self, pattern: str) -> bool:
+    def _matches(self, pattern: str) -> bool:
         """Return whether the error text matches a pattern.
 
         URLs and keys are ignored, because a topic may be named like an error.
         """
-        return re.search(pattern, _PLACE.sub("", self._text), re.IGNORECASE) is not None
+        return re.search(pattern, _URL_OR_PATH.sub("", self._text), re.IGNORECASE) is not None

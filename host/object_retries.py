@@ -29,7 +29,8 @@ class Retries:
 
     async def run(self, attempt: Callable[[], Awaitable[T]]) -> T:
         """Return the result of `attempt`, repeating it after StoreUnavailable for up to RETRY_S."""
-        deadline, backoff_s = monotonic() + RETRY_S, BACKOFF_MIN_S
+        deadline = monotonic() + RETRY_S
+        backoff_s = BACKOFF_MIN_S
         while True:
             try:
                 result = await attempt()
@@ -89,7 +90,7 @@ class RetryingObjects:
         await self._retries.run(lambda: self._store.delete_many(keys))
 
     async def list(self, folder: str = "") -> Sequence[ObjectInfo]:
-        return sorted([one async for page in self.list_pages(folder) for one in page])
+        return sorted([info async for page in self.list_pages(folder) for info in page])
 
     async def list_pages(self, folder: str = "", *, after: str = "") -> AsyncIterator[Sequence[ObjectInfo]]:
         pages = self._store.list_pages(folder, after=after)

@@ -45,8 +45,8 @@ class ObjectUrl:
 
     def overlaps(self, other: "ObjectUrl") -> bool:
         """Return whether one store's prefix may contain the other's. Endpoints are ignored: a server can have many names."""
-        places = (str(one) if one.scheme else os.path.realpath(one.path) for one in (self, other))
-        short, long = sorted((place.rstrip("/") + "/" for place in places), key=len)
+        locations = (str(url) if url.scheme else os.path.realpath(url.path) for url in (self, other))
+        short, long = sorted((location.rstrip("/") + "/" for location in locations), key=len)
         return long.startswith(short)
 
 

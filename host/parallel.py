@@ -13,11 +13,12 @@ async def in_parallel(items: Sequence[T], work: Callable[[T], Awaitable[R]], at_
 
     A slow item delays no other one. The first error cancels all work, and is raised.
     """
-    results, waiting = dict[int, R](), enumerate(items)
+    results = dict[int, R]()
+    remaining = enumerate(items)
 
     async def run() -> None:
-        for number, item in waiting:
-            results[number] = await work(item)
+        for index, item in remaining:
+            results[index] = await work(item)
 
     try:
         async with asyncio.TaskGroup() as group:
@@ -25,4 +26,4 @@ async def in_parallel(items: Sequence[T], work: Callable[[T], Awaitable[R]], at_
                 group.create_task(run())
     except ExceptionGroup as errors:
         raise errors.exceptions[0] from None
-    return [results[number] for number in range(len(items))]
+    return [results[index] for index in range(len(items))]

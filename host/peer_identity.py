@@ -45,7 +45,8 @@ class PeerCredentials:
     @classmethod
     def read(cls, directory: str | Path, node_id: NodeId) -> "PeerCredentials":
         """Read `ca.pem`, `node-<id>.pem` and `node-<id>.key`, or the files of the node's host. Raises OSError naming the file."""
-        folder, name = Path(directory), certificate_name(directory, node_id)
+        folder = Path(directory)
+        name = certificate_name(directory, node_id)
         return cls(
             ca_pem=(folder / "ca.pem").read_bytes(),
             certificate_pem=(folder / f"{name}.pem").read_bytes(),
@@ -113,8 +114,8 @@ def node_name(node_id: NodeId) -> str:
 
 def node_id_in(name: str) -> NodeId | None:
     """Return the node id in a DNS name of the form `node-<id>`, or None for any other name."""
-    found = re.fullmatch(r"node-([1-9][0-9]{0,9})", name.lower())
-    return int(found[1]) if found else None
+    match = re.fullmatch(r"node-([1-9][0-9]{0,9})", name.lower())
+    return int(match[1]) if match else None
 
 
 def host_name(number: int) -> str:
@@ -165,8 +166,8 @@ def check_certificate(pem: bytes, *, cluster_id: str, node_id: NodeId) -> None:
     if common_name == node_name(node_id):
         return
     # A caller verifies only the DNS name, so the names must agree with the subject.
-    named, hosts = _named_nodes(pem)
-    if node_id not in named:
+    named_nodes, hosts = _named_nodes(pem)
+    if node_id not in named_nodes:
         raise Refused(f"the certificate of {common_name!r} lacks the DNS name {node_name(node_id)!r}")
     if len(hosts) > 1:
         raise Refused(f"the certificate of {common_name!r} has DNS names of the nodes of several hosts: {sorted(hosts)}")

@@ -23,7 +23,7 @@ class Reclaimer:
 
     def __init__(self) -> None:
         self._thread = ThreadPoolExecutor(1, "reclaimer")  # starts with the first large file
-        self._room = threading.Semaphore(HELD_MAX)
+        self._free_slots = threading.Semaphore(HELD_MAX)
 
     @contextmanager
     def holding(self, path: str) -> Iterator[None]:
@@ -31,18 +31,18 @@ class Reclaimer:
 
         `path` is a file, or a directory of files.
         """
-        with ExitStack() as held:
+        with ExitStack() as cleanup:
             with suppress(OSError):  # what cannot be opened is freed at once
                 for file in [os.path.join(path, name) for name in os.listdir(path)] if os.path.isdir(path) else [path]:
-                    if _is_large(os.lstat(file)) and self._room.acquire(blocking=False):
-                        held.callback(self._close_later, self._open(file))
+                    if _is_large(os.lstat(file)) and self._free_slots.acquire(blocking=False):
+                        cleanup.callback(self._close_later, self._open(file))
             yield
 
     def close_file(self, fd: int) -> None:
         """Close a descriptor: in the background if its file is large and deleted, otherwise at once."""
         with suppress(OSError):  # a file system that has failed
             status = os.fstat(fd)
-            if status.st_nlink == 0 and _is_large(status) and self._room.acquire(blocking=False):
+            if status.st_nlink == 0 and _is_large(status) and self._free_slots.acquire(blocking=False):
                 self._close_later(fd)
                 return
         os.close(fd)
@@ -55,7 +55,7 @@ class Reclaimer:
         try:
             return os.open(path, os.O_RDONLY | os.O_CLOEXEC)
         except OSError:
-            self._room.release()
+            self._free_slots.release()
             raise
 
     def _close_later(self, fd: int) -> None:
@@ -65,7 +65,7 @@ class Reclaimer:
             self._close_held(fd)
 
     def _close_held(self, fd: int) -> None:
-        self._room.release()
+        self._free_slots.release()
         with suppress(OSError):  # nothing of the file is needed
             os.close(fd)
 

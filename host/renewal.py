@@ -25,29 +25,31 @@ class Renewed(Generic[T]):
         self._files = files
         self._make = make
         self._read = self._state()  # state of the files from which `value` was built
-        self._failed: object = None  # state of the files that were not valid
+        self._failed_state: object = None  # state of the files that were not valid
         self.value = make()
 
     @property
     def has_refused_files(self) -> bool:
         """Whether the last `refresh` found changed files that are not valid."""
-        return self._failed is not None
+        return self._failed_state is not None
 
     def refresh(self, check: Callable[[T], None] = lambda _: None) -> None:
         """Rebuild the value if its files have changed. `check` raises ValueError to refuse the new value."""
         state = self._state()
         if state == self._read:
-            self._failed = None
+            self._failed_state = None
             return
         try:
             value = self._make()
             check(value)
         except (OSError, ValueError) as error:  # perhaps one file is replaced already, and the other one is not
-            if state != self._failed:
+            if state != self._failed_state:
                 logger.warning("%s: the new files are not valid, so the previous ones stay in use: %s", self._name, error)
-            self._failed = state
+            self._failed_state = state
             return
-        self.value, self._read, self._failed = value, state, None
+        self.value = value
+        self._read = state
+        self._failed_state = None
         self.on_new(self.value)
         logger.info("%s: new files are in use", self._name)
 
@@ -58,7 +60,7 @@ class Renewed(Generic[T]):
 def _identity(file: str) -> object:
     """Return a file's inode, modification time and size, which change when it is replaced; None if it cannot be accessed."""
     try:
-        found = os.stat(file)
+        status = os.stat(file)
     except OSError:
         return None
-    return found.st_ino, found.st_mtime_ns, found.st_size
+    return status.st_ino, status.st_mtime_ns, status.st_size

@@ -23,9 +23,9 @@ class RotatedFile:
         self._old_files = old_files
         self._mode = mode
         self.append(b"")
-        for held in filter(os.path.isfile, (f"{path}.{number}" for number in range(1, old_files + 1))):
+        for old_path in filter(os.path.isfile, (f"{path}.{number}" for number in range(1, old_files + 1))):
             with suppress(OSError):
-                os.chmod(held, mode)
+                os.chmod(old_path, mode)
 
     def append(self, lines: bytes) -> None:
         """Append the lines, after rotating the file if they would exceed its maximum size. Blocking. Raises OSError."""
@@ -37,9 +37,9 @@ class RotatedFile:
             if is_new and stat.S_ISREG(os.fstat(fd).st_mode):  # not /dev/stdout
                 with suppress(PermissionError):  # another user's file
                     os.chmod(fd if os.chmod in os.supports_fd else self._path, self._mode)  # whatever the umask is
-            left = memoryview(lines)
-            while left:
-                left = left[file.write(left) :]
+            unwritten = memoryview(lines)
+            while unwritten:
+                unwritten = unwritten[file.write(unwritten) :]
 
     def _rotate(self) -> None:
         for number in range(self._old_files, 0, -1):

@@ -29,8 +29,8 @@ def _ready(keys: list[selectors.SelectorKey], timeout_s: float) -> Events:
     writers = [key.fd for key in keys if key.events & selectors.EVENT_WRITE]
     readable, writable, failed = map(set, select.select(readers, writers, writers, timeout_s))
     writable |= failed  # Windows reports a failed connect only there
-    found = ((key, selectors.EVENT_READ * (key.fd in readable) | selectors.EVENT_WRITE * (key.fd in writable)) for key in keys)
-    return [(key, events) for key, events in found if events]
+    polled = ((key, selectors.EVENT_READ * (key.fd in readable) | selectors.EVENT_WRITE * (key.fd in writable)) for key in keys)
+    return [(key, events) for key, events in polled if events]
 
 
 if TYPE_CHECKING or selectors.DefaultSelector is selectors.SelectSelector:

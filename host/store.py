@@ -46,33 +46,34 @@ class RocksStore:
         try:
             value: bytes | None = self._db.get(key)
         except Exception as error:
-            raise self._unread(error) from error
+            raise self._read_error(error) from error
         return value
 
     def write(self, batch: WriteBatch) -> None:
         changes = _to_rocks(batch)
         with self._write_lock:
-            self._check_sound()
+            self._check_not_failed()
             try:
                 self._db.write(changes)
             except Exception as error:
-                raise self._failed("write to", error) from error
+                raise self._record_failure("write to", error) from error
             self._written_count += 1
 
     def sync(self) -> None:
         target = self._written_count
         # Callers queue up here. The first one syncs all earlier writes, so the others often need no sync of their own.
         with self._sync_lock:
-            self._check_sound()
+            self._check_not_failed()
             if self._synced_count >= target:
                 return
-            covered, sequence = self._written_count, self._db.latest_sequence_number()
+            covered = self._written_count
+            sequence = self._db.latest_sequence_number()
             try:
                 self._db.flush_wal(True)
                 flush_drive(self.path)
                 self._witness.record(sequence)
             except Exception as error:
-                raise self._failed("sync", error) from error
+                raise self._record_failure("sync", error) from error
             self._synced_count = covered
 
     def scan(self, start: bytes, end: bytes) -> Iterator[tuple[bytes, bytes]]:
@@ -91,19 +92,19 @@ class RocksStore:
     def floor(self, key: bytes, lowest: bytes) -> tuple[bytes, bytes] | None:
         # No lower bound in the options: rocksdict 0.3.29 takes set_iterate_lower_bound for an upper one.
         try:
-            position = self._db.iter()
-            position.seek_for_prev(key)
-            found = (position.key(), position.value()) if position.valid() else None
-            position.status()  # raises what made the position invalid, unless that was the beginning
+            iterator = self._db.iter()
+            iterator.seek_for_prev(key)
+            pair = (iterator.key(), iterator.value()) if iterator.valid() else None
+            iterator.status()  # raises what made the position invalid, unless that was the beginning
         except Exception as error:
-            raise self._unread(error) from error
-        return found if found and found[0] >= lowest else None
+            raise self._read_error(error) from error
+        return pair if pair and pair[0] >= lowest else None
 
     def prefetcher(self, lowest: bytes, highest: bytes) -> Callable[[], None] | None:
         try:
             return self._tables.prefetcher(lowest, highest)
         except Exception as error:
-            raise self._unread(error) from error
+            raise self._read_error(error) from error
 
     def close(self) -> None:
         """Flush the tables and close the store; may be called twice. Raises StorageError, but releases the store even then."""
@@ -118,7 +119,7 @@ class RocksStore:
                     flush_drive(self.path)
                     self._witness.record(sequence)
             except Exception as error:
-                raise self._failed("close", error) from error
+                raise self._record_failure("close", error) from error
             finally:
                 self._witness.close()
 
@@ -148,30 +149,30 @@ class RocksStore:
         try:
             return _read_page(self._db.iter(read_opt=options), start, count_max)
         except Exception as error:
-            raise self._unread(error) from error
+            raise self._read_error(error) from error
 
-    def _unread(self, error: Exception) -> StorageError:
+    def _read_error(self, error: Exception) -> StorageError:
         return StorageError(f"cannot read the store {self.path}: {error}")
 
-    def _check_sound(self) -> None:
+    def _check_not_failed(self) -> None:
         if self._failure:
             raise StorageError(f"the store {self.path} failed before: {self._failure}")
 
-    def _failed(self, action: str, error: Exception) -> StorageError:
+    def _record_failure(self, action: str, error: Exception) -> StorageError:
         """Record a failure, so that all later writes and syncs fail, and return its StorageError."""
         self._failure = StorageError(f"cannot {action} the store {self.path}: {error}")
         return self._failure
 
 
-def _read_page(position: rocksdict.RdictIter, start: bytes, count_max: int) -> list[tuple[bytes, bytes]]:
+def _read_page(iterator: rocksdict.RdictIter, start: bytes, count_max: int) -> list[tuple[bytes, bytes]]:
     page: list[tuple[bytes, bytes]] = []
     size = 0
-    position.seek(start)
-    while position.valid() and len(page) < count_max and size < _PAGE_BYTES:
-        page.append((position.key(), position.value()))
+    iterator.seek(start)
+    while iterator.valid() and len(page) < count_max and size < _PAGE_BYTES:
+        page.append((iterator.key(), iterator.value()))
         size += len(page[-1][1])
-        position.next()
-    position.status()  # raises what made the position invalid, unless that was the end
+        iterator.next()
+    iterator.status()  # raises what made the position invalid, unless that was the end
     return page
 
 

@@ -57,15 +57,16 @@ class Witness:
 
         Call it before RocksDB opens the store, because RocksDB then writes a new manifest from what it finds.
         """
-        last = self._read()
-        if last is None:
+        witnessed = self._read()
+        if witnessed is None:
             return
         name = self._current_manifest()
-        number, size = _number_of(name), self._size_of(name)
-        if number < last.manifest_number or (number == last.manifest_number and size < last.manifest_bytes):
+        number = _number_of(name)
+        size = self._size_of(name)
+        if number < witnessed.manifest_number or (number == witnessed.manifest_number and size < witnessed.manifest_bytes):
             raise StorageError(
                 f"the store {self._store_path} is damaged: its manifest {name or 'is gone and'} has {size} bytes, "
-                f"{_MANIFEST}{last.manifest_number:06} had {last.manifest_bytes} at the last sync"
+                f"{_MANIFEST}{witnessed.manifest_number:06} had {witnessed.manifest_bytes} at the last sync"
             )
 
     def truncate_torn_manifest(self) -> bool:
@@ -74,22 +75,23 @@ class Witness:
         RocksDB accepts a last record that ends early, but not one whose last page was never written. Call this only if RocksDB
         has refused the store: a valid record may end with a zero, too.
         """
-        last, name = self._read(), self._current_manifest()
-        synced = last.manifest_bytes if last is not None and last.manifest_number == _number_of(name) else 0
+        witnessed = self._read()
+        name = self._current_manifest()
+        synced_bytes = witnessed.manifest_bytes if witnessed is not None and witnessed.manifest_number == _number_of(name) else 0
         with open(os.path.join(self._store_path, name), "r+b") as file:
             content = file.read()
-            written = len(content.rstrip(b"\0"))
-            if not synced <= written < len(content):
+            written_bytes = len(content.rstrip(b"\0"))
+            if not synced_bytes <= written_bytes < len(content):
                 return False
-            file.truncate(written)
+            file.truncate(written_bytes)
         return True
 
     def check_sequence(self, sequence: int) -> None:
         """Raise StorageError if `sequence`, the last write that RocksDB has recovered, is older than the last synced write."""
-        last = self._read()
-        if last is not None and sequence < last.sequence:
+        witnessed = self._read()
+        if witnessed is not None and sequence < witnessed.sequence:
             raise StorageError(
-                f"the store {self._store_path} is damaged: its last write is {sequence}, {last.sequence} was synced"
+                f"the store {self._store_path} is damaged: its last write is {sequence}, {witnessed.sequence} was synced"
             )
 
     def open_file(self) -> None:
@@ -124,8 +126,8 @@ class Witness:
         if len(blob) < _FIELDS.size + _CRC.size:
             return None
         magic, number, size, sequence = _FIELDS.unpack_from(blob)
-        is_sound = magic == _MAGIC and _CRC.unpack_from(blob, _FIELDS.size)[0] == zlib.crc32(blob[: _FIELDS.size])
-        return Witnessed(number, size, sequence) if is_sound else None
+        is_valid = magic == _MAGIC and _CRC.unpack_from(blob, _FIELDS.size)[0] == zlib.crc32(blob[: _FIELDS.size])
+        return Witnessed(number, size, sequence) if is_valid else None
 
     def _current_manifest(self) -> str:
         """Return the name of the manifest that the file `CURRENT` refers to; empty if that file is missing or invalid."""
@@ -165,7 +167,8 @@ def mark_holes(store_path: str) -> None:
 def _first_hole(log: bytes) -> int | None:
     """Return the position of the first record head that is all zeros in a write-ahead log, or None."""
     for block in range(0, len(log), _BLOCK_BYTES):
-        position, end = block, min(block + _BLOCK_BYTES, len(log))
+        position = block
+        end = min(block + _BLOCK_BYTES, len(log))
         while position + _RECORD_HEAD.size <= end:
             head = _RECORD_HEAD.unpack_from(log, position)
             if head == _EMPTY_HEAD:

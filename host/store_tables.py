@@ -24,17 +24,20 @@ class Tables:
     def __init__(self, directory: str, live_files: Callable[[], list[Table]]) -> None:
         self._directory = directory
         self._live_files = live_files
-        self._can_tell = page_cache.is_used_for(f"{directory}/CURRENT")
+        self._uses_page_cache = page_cache.is_used_for(f"{directory}/CURRENT")
         self._tables: list[Table] = []
         self._cached: set[str] = set()
-        self._known_until = float("-inf")
+        self._valid_until = float("-inf")
 
     def prefetcher(self, lowest: bytes, highest: bytes) -> Callable[[], None] | None:
         """Return a function that reads the uncached tables of this key range into the page cache, or None if none is known."""
-        if not self._can_tell:
+        if not self._uses_page_cache:
             return None
-        if (now := time.monotonic()) >= self._known_until:
-            self._tables, self._cached, self._known_until = self._live_files(), set(), now + KNOWN_FOR_S
+        now = time.monotonic()
+        if now >= self._valid_until:
+            self._tables = self._live_files()
+            self._cached = set()
+            self._valid_until = now + KNOWN_FOR_S
         cold = [table for table in searched(self._tables, lowest, highest) if not self._is_cached(table)]
 
         def prefetch() -> None:
@@ -55,15 +58,15 @@ class Tables:
 
 def searched(tables: Sequence[Table], lowest: bytes, highest: bytes) -> list[Table]:
     """Return the tables that an iterator reads for a key range: those that overlap it, and their two neighbours in each level."""
-    found: list[Table] = []
+    overlapping: list[Table] = []
     before: dict[int, Table] = {}
-    behind: dict[int, Table] = {}
+    after: dict[int, Table] = {}
     for table in sorted(tables, key=lambda table: table["start_key"] or b""):
         level = table["level"]
         if level and (table["end_key"] or b"") < lowest:
             before[level] = table
         elif level and (table["start_key"] or b"") > highest:
-            behind.setdefault(level, table)
+            after.setdefault(level, table)
         else:  # each table of level 0 is a level of its own
-            found.append(table)
-    return [*found, *before.values(), *behind.values()]
+            overlapping.append(table)
+    return [*overlapping, *before.values(), *after.values()]

@@ -52,7 +52,8 @@ def wait_readable(file: IO[Any], timeout_s: float) -> bool:
 def _has_input_on_windows(fd: int) -> bool:
     if os.isatty(fd):
         return bool(_msvcrt.kbhit())
-    handle, count = ctypes.c_void_p(_msvcrt.get_osfhandle(fd)), ctypes.c_ulong()
+    handle = ctypes.c_void_p(_msvcrt.get_osfhandle(fd))
+    count = ctypes.c_ulong()
     is_open_pipe = vars(ctypes)["windll"].kernel32.PeekNamedPipe(handle, None, 0, None, ctypes.byref(count), None)
     return not is_open_pipe or count.value > 0  # a read of a file or of a closed pipe does not wait
 
@@ -63,12 +64,12 @@ def call_later(seconds: float, function: Callable[[], None]) -> Callable[[], Non
     Returns a function that cancels the call.
     """
     if hasattr(signal, "setitimer"):
-        before = signal.signal(signal.SIGALRM, lambda _number, _frame: function())
+        previous_handler = signal.signal(signal.SIGALRM, lambda _number, _frame: function())
         signal.setitimer(signal.ITIMER_REAL, seconds)
 
         def cancel() -> None:
             signal.setitimer(signal.ITIMER_REAL, 0)
-            signal.signal(signal.SIGALRM, before)
+            signal.signal(signal.SIGALRM, previous_handler)
 
         return cancel
     return _call_later_by_thread(seconds, function)
@@ -76,15 +77,15 @@ def call_later(seconds: float, function: Callable[[], None]) -> Callable[[], Non
 
 def _call_later_by_thread(seconds: float, function: Callable[[], None]) -> Callable[[], None]:
     """Implement `call_later` without `setitimer`: a timer thread raises SIGABRT, which commands do not handle themselves."""
-    number = signal.SIGABRT
-    before = signal.signal(number, lambda _number, _frame: function())
-    timer = threading.Timer(seconds, signal.raise_signal, (number,))
+    signal_number = signal.SIGABRT
+    previous_handler = signal.signal(signal_number, lambda _number, _frame: function())
+    timer = threading.Timer(seconds, signal.raise_signal, (signal_number,))
     timer.daemon = True
     timer.start()
 
     def cancel() -> None:
         timer.cancel()
         timer.join()
-        signal.signal(number, before)
+        signal.signal(signal_number, previous_handler)
 
     return cancel

@@ -47,8 +47,9 @@ def decode(data: bytes, name: str, *, fallback: str | None = None) -> str:
     """
     data = b"".join(_chunks(io.BytesIO(data), name, None))
     data = re.sub(rb"\r{0,2}\n|\r", b"\n", data).replace(b"\n" + MARKS[UTF_8], b"\n")
-    if (at := data.find(0)) >= 0:
-        line = data.count(b"\n", 0, at) + 1
+    nul_position = data.find(0)
+    if nul_position >= 0:
+        line = data.count(b"\n", 0, nul_position) + 1
         raise TextError(f"{name}, line {line}: a NUL character; this is not a text file")
     try:
         return data.decode()
@@ -65,11 +66,12 @@ def parse_toml(text: str, name: str) -> dict[str, Any]:
     try:
         return tomllib.loads(text)
     except (ValueError, RecursionError) as error:
-        place, rows = PLACE_IN_TOML.fullmatch(str(error)), text.rstrip("\n").split("\n")
-        if place is None:
+        match = PLACE_IN_TOML.fullmatch(str(error))
+        rows = text.rstrip("\n").split("\n")
+        if match is None:
             raise TextError(f"{name} is not TOML: {error}") from None
-        number = min(int(place[2] or len(rows)), len(rows))
-        raise TextError(f"{name} is not TOML: line {number}: {place[1]}{_hint(rows[number - 1])}") from None
+        line_number = min(int(match[2] or len(rows)), len(rows))
+        raise TextError(f"{name} is not TOML: line {line_number}: {match[1]}{_hint(rows[line_number - 1])}") from None
 
 
 def located(message: str, text: str, name: str) -> str:
@@ -79,9 +81,9 @@ def located(message: str, text: str, name: str) -> str:
     """
     for key in (*re.findall(r"(?:^|: )([\w.]+)", message)[:2], *re.findall(r"'([^']+)'", message)[:1]):
         setting = re.compile(rf"""\s*\[*["']?{re.escape(key)}["']?\s*[=:\]]""")
-        found = [number for number, line in enumerate(text.split("\n"), start=1) if setting.match(line)]
-        if len(found) == 1:
-            return f"{name}, line {found[0]}: {message}"
+        line_numbers = [number for number, line in enumerate(text.split("\n"), start=1) if setting.match(line)]
+        if len(line_numbers) == 1:
+            return f"{name}, line {line_numbers[0]}: {message}"
     return f"{name}: {message}"
 
 
@@ -105,23 +107,24 @@ def byte_lines(file: BinaryIO, name: str, *, bytes_max: int = LINE_BYTES_MAX, en
     UTF-16, UTF-32 and a given `encoding` are converted to UTF-8. Other bytes stay as they are. Raises TextError, also as soon as
     a line exceeds `bytes_max`.
     """
-    count, held = 0, bytearray()
+    line_count = 0
+    partial_line = bytearray()
     for chunk in _with_line_feeds(_chunks(file, name, encoding), min(bytes_max, CHUNK_BYTES)):
-        first, *others = chunk.split(b"\n")
-        held += first
-        if others:
-            complete = [bytes(held), *others]
-            held = bytearray(complete.pop())
-            for ended in complete:
-                count += 1
-                line = ended.removesuffix(b"\r")
+        first, *later_parts = chunk.split(b"\n")
+        partial_line += first
+        if later_parts:
+            complete = [bytes(partial_line), *later_parts]
+            partial_line = bytearray(complete.pop())
+            for raw_line in complete:
+                line_count += 1
+                line = raw_line.removesuffix(b"\r")
                 if len(line) > bytes_max:
-                    raise _too_long(name, count, bytes_max)
+                    raise _too_long(name, line_count, bytes_max)
                 yield line
-        if len(held) - held.endswith(b"\r") > bytes_max:
-            raise _too_long(name, count + 1, bytes_max)
-    if held:
-        yield bytes(held).removesuffix(b"\r")
+        if len(partial_line) - partial_line.endswith(b"\r") > bytes_max:
+            raise _too_long(name, line_count + 1, bytes_max)
+    if partial_line:
+        yield bytes(partial_line).removesuffix(b"\r")
 
 
 def _with_line_feeds(chunks: Iterator[bytes], sample_bytes: int) -> Iterator[bytes]:
@@ -137,7 +140,8 @@ def _with_line_feeds(chunks: Iterator[bytes], sample_bytes: int) -> Iterator[byt
         return
     while head:
         yield head.replace(b"\r\n", b"\n").replace(b"\r", b"\n")
-        ends_line, head = head.endswith(b"\r"), next(chunks, b"")
+        ends_line = head.endswith(b"\r")
+        head = next(chunks, b"")
         if ends_line and head.startswith(b"\n"):
             head = head[1:] or next(chunks, b"")
 
@@ -147,9 +151,9 @@ def _chunks(file: BinaryIO, name: str, encoding: str | None) -> Iterator[bytes]:
     data = _read(file, name)
     while 0 < len(data) < 4 and (b"\n" not in data or 0 in data) and (more := _read(file, name)):
         data += more
-    marked = next((one for one, mark in MARKS.items() if data.startswith(mark)), None)
-    if encoding is None or (marked and encoding.lower().startswith("utf")):
-        encoding = marked or _unmarked(data[:SAMPLE_BYTES])
+    bom_encoding = next((candidate for candidate, bom in MARKS.items() if data.startswith(bom)), None)
+    if encoding is None or (bom_encoding and encoding.lower().startswith("utf")):
+        encoding = bom_encoding or _guess_encoding(data[:SAMPLE_BYTES])
         data = (data.removeprefix(MARKS[encoding]) or _read(file, name)) if data else data
     try:
         "".encode(encoding)  # refuses codecs that are not for text, such as hex
@@ -181,7 +185,7 @@ def _read(file: BinaryIO, name: str) -> bytes:
     return data
 
 
-def _unmarked(sample: bytes) -> str:
+def _guess_encoding(sample: bytes) -> str:
     """Guess the encoding of a text without a byte order mark.
 
     UTF-8 text has no zero bytes. In UTF-16 and UTF-32 each ASCII character has some, at positions that identify the encoding.
@@ -193,8 +197,8 @@ def _unmarked(sample: bytes) -> str:
             text = codecs.getincrementaldecoder(encoding)().decode(sample)
         except UnicodeDecodeError:
             continue
-        plain = sum(map(str.isascii, text))
-        if not CONTROL.search(text) and (2 * plain > len(text) or (plain > 1 and "\n" in text)):
+        ascii_count = sum(map(str.isascii, text))
+        if not CONTROL.search(text) and (2 * ascii_count > len(text) or (ascii_count > 1 and "\n" in text)):
             return encoding
     return UTF_8
 
@@ -209,7 +213,8 @@ def _hint(line: str) -> str:
 
 
 def _undecodable(name: str, line: int, error: UnicodeDecodeError) -> TextError:
-    byte, encoding = error.object[error.start], error.encoding.upper()
+    byte = error.object[error.start]
+    encoding = error.encoding.upper()
     return TextError(f"{name}, line {line}: the byte 0x{byte:02x} is not {encoding}; save the file as UTF-8")
 
 

@@ -47,5 +47,6 @@ class AlertingContext(ssl.SSLContext):
 
     def wrap_bio(self, incoming: ssl.MemoryBIO, outgoing: ssl.MemoryBIO, *args: Any, **kwargs: Any) -> ssl.SSLObject:
         session = cast(_Session, super().wrap_bio(incoming, outgoing, *args, **kwargs))
-        session.outgoing, session.report = outgoing, on_alert.get(None)
+        session.outgoing = outgoing
+        session.report = on_alert.get(None)
         return session

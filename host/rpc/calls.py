@@ -54,7 +54,8 @@ class Calls:
                 await self._channels.pop(node_id).close()  # the next call connects at once, to the node's current address
             raise PeerGone(f"{error.code().name}: {error.details()}") from error
         except asyncio.CancelledError as error:
-            if (task := asyncio.current_task()) is not None and task.cancelling():
+            task = asyncio.current_task()
+            if task is not None and task.cancelling():
                 raise
             raise PeerGone("the connection was closed by this node") from error  # gRPC then cancels the calls on it
         return response

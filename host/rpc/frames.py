@@ -83,7 +83,9 @@ class FrameReader:
             data = self._take_data(frames, data, *self._rest)
         while data.nbytes >= HEAD.size:
             size_and_kind, flags, stream_id = HEAD.unpack_from(data)
-            size, kind, stream_id = size_and_kind >> 8, size_and_kind & 0xFF, stream_id & UINT31_MAX
+            size = size_and_kind >> 8
+            kind = size_and_kind & 0xFF
+            stream_id = stream_id & UINT31_MAX
             if size > FRAME_BYTES_OWN:
                 raise ProtocolError(f"a frame of type {kind} has {size} bytes; allowed are {FRAME_BYTES_OWN}", FRAME_SIZE_ERROR)
             if kind == DATA and not flags & PADDED:

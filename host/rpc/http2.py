@@ -101,7 +101,8 @@ class Http2:
     def __init__(self, *, is_client: bool) -> None:
         self._is_client = is_client
         self._reader = FrameReader(b"" if is_client else PREFACE)
-        self._encoder, self._decoder = hpack.Encoder(), hpack.Decoder(HEADERS_BYTES_MAX)
+        self._encoder = hpack.Encoder()
+        self._decoder = hpack.Decoder(HEADERS_BYTES_MAX)
         self._streams: dict[int, _Stream] = {}
         self._last_stream_id = -1  # the highest id of a stream that has begun; ids are odd, and only rise
         self._headers: Frame | None = None  # incomplete headers, which CONTINUATION frames must complete
@@ -285,7 +286,8 @@ class Http2:
         self._on_headers(replace(headers, flags=headers.flags | frame.flags & END_HEADERS, payload=memoryview(block)))
 
     def _on_headers(self, frame: Frame) -> None:
-        if (size := len(frame.payload)) > HEADERS_BYTES_MAX:
+        size = len(frame.payload)
+        if size > HEADERS_BYTES_MAX:
             raise ProtocolError(f"headers of {size} bytes; allowed are {HEADERS_BYTES_MAX}", frames.ENHANCE_YOUR_CALM)
         self._headers = None if frame.flags & END_HEADERS else frame
         if self._headers is not None:
@@ -362,12 +364,14 @@ def _checked_window(size: int) -> int:
 
 def _take(buffers: deque[Buffer], size_max: int) -> tuple[list[Buffer], int]:
     """Remove up to `size_max` bytes from the front of `buffers`, and return them with their size."""
-    pieces, size = [], 0
+    pieces = []
+    size = 0
     while buffers and size < size_max:
         pieces.append(buffers.popleft())
         size += len(pieces[-1])
     if size <= size_max:
         return pieces, size
-    last, excess = memoryview(pieces.pop()), size - size_max
-    buffers.appendleft(last[-excess:])
-    return [*pieces, last[:-excess]], size_max
+    last_piece = memoryview(pieces.pop())
+    excess = size - size_max
+    buffers.appendleft(last_piece[-excess:])
+    return [*pieces, last_piece[:-excess]], size_max

@@ -121,7 +121,8 @@ class Link(asyncio.BufferedProtocol):
             self.abort("it was closed during its handshake")
             return
         self.host = (transport.get_extra_info("peername") or [""])[0]
-        if (tls := transport.get_extra_info("ssl_object")) is not None:
+        tls = transport.get_extra_info("ssl_object")
+        if tls is not None:
             self.certificate = tls.getpeercert(binary_form=True)
         self._transport.set_write_buffer_limits(UNREAD_BYTES_MAX)
         self._tick()
@@ -162,7 +163,8 @@ class Link(asyncio.BufferedProtocol):
 
     def _receive_from_stranger(self, data: memoryview) -> None:
         """Process the bytes of a client that is not authenticated yet. Raises ProtocolError beyond STRANGER_BYTES_MAX."""
-        allowed, rest = data[: self._stranger_bytes_left], data[self._stranger_bytes_left :]
+        allowed = data[: self._stranger_bytes_left]
+        rest = data[self._stranger_bytes_left :]
         self._stranger_bytes_left -= len(allowed)
         self._receive(allowed)
         if rest and not self.is_trusted:
@@ -171,7 +173,8 @@ class Link(asyncio.BufferedProtocol):
 
     def _receive(self, data: memoryview) -> None:
         for event in self._http2.receive(data):
-            if (receiver := self.receivers.get(event.stream_id)) is not None:
+            receiver = self.receivers.get(event.stream_id)
+            if receiver is not None:
                 self._deliver(receiver, event)
             elif isinstance(event, Headers) and self._on_request is not None:
                 self._on_request(self, event.stream_id, event.fields)

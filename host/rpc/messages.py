@@ -67,12 +67,14 @@ class MessageReader:
                     data = data[end:]
                     continue
                 wanted = PREFIX.size - len(self._prefix)
-                self._prefix, data = self._prefix + data[:wanted], data[wanted:]
+                self._prefix = self._prefix + data[:wanted]
+                data = data[wanted:]
                 if len(self._prefix) < PREFIX.size:
                     return
                 self._prefix, self._missing = b"", _size_of(self._prefix)
             written = self._message.write(data[: self._missing])
-            self._missing, data = self._missing - written, data[written:]
+            self._missing = self._missing - written
+            data = data[written:]
             if not self._missing:
                 message, self._message = self._message, io.BytesIO()
                 yield message.getvalue()
@@ -112,7 +114,7 @@ def failure_in(fields: Mapping[str, str]) -> str | None:
         return "the response ends without a status"
     if status == "0":
         return None
-    name = next((known.name for known in Status if str(known.value) == status), f"status {status}")
+    name = next((member.name for member in Status if str(member.value) == status), f"status {status}")
     return f"{name}: {unquote(fields.get('grpc-message', ''))}"
 
 

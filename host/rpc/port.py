@@ -72,12 +72,12 @@ class Port:
                 logger.warning("cannot accept a connection of a peer: %s", error)
                 await sleep(ERROR_PAUSE_S)
                 continue
-            self._make_room()
+            self._evict_oldest_stranger()
             link = self._new_link()
             self._links[link] = asyncio.create_task(self._serve(link, connection, host), name="connection of a peer")
             await sleep(ACCEPT_PAUSE_S if self._tls() else 0)
 
-    def _make_room(self) -> None:
+    def _evict_oldest_stranger(self) -> None:
         """Close the oldest unauthenticated connection if there are too many. A real node authenticates within milliseconds."""
         strangers = [task for link, task in self._links.items() if not link.is_trusted and not task.cancelling()]
         if len(strangers) >= STRANGERS_MAX:
@@ -103,7 +103,7 @@ def _bind_all(host: str, port: int) -> list[socket.socket]:
     if host in ANY_ADDRESS and socket.has_dualstack_ipv6():
         return [socket.create_server(("::", port), family=socket.AF_INET6, backlog=BACKLOG, dualstack_ipv6=True)]
     listeners: list[socket.socket] = []
-    with ExitStack() as opened:
+    with ExitStack() as cleanup:
         for family, _, _, _, address in dict.fromkeys(socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)):
             try:
                 listener = socket.create_server((address[0], port, *address[2:]), family=family, backlog=BACKLOG)
@@ -111,11 +111,11 @@ def _bind_all(host: str, port: int) -> list[socket.socket]:
                 if error.errno in (errno.EADDRNOTAVAIL, errno.EAFNOSUPPORT):  # `localhost` on a machine without IPv6
                     continue
                 raise
-            listeners.append(opened.enter_context(listener))
+            listeners.append(cleanup.enter_context(listener))
             port = listener.getsockname()[1]
         if not listeners:
             raise OSError(errno.EADDRNOTAVAIL, f"{host} is no address of this machine")
-        opened.pop_all()
+        cleanup.pop_all()
     return listeners
 
 

@@ -90,7 +90,8 @@ class Stream(ABC):
     # --- events of the link
 
     def on_headers(self, fields: Fields) -> None:
-        if (failure := failure_in(fields)) is not None:
+        failure = failure_in(fields)
+        if failure is not None:
             self._end(failure)
         elif self._headers is None:
             self._headers = fields

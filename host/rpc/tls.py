@@ -34,7 +34,8 @@ def handshake_fault(credentials: PeerCredentials, name: str) -> str | None:
 
     This shows whether a node with the same CAs would refuse the node `name`, as a server or as a client.
     """
-    requests, responses = ssl.MemoryBIO(), ssl.MemoryBIO()
+    requests = ssl.MemoryBIO()
+    responses = ssl.MemoryBIO()
     client = _prepared(ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT), credentials).wrap_bio(responses, requests, server_hostname=name)
     server = _prepared(ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER), credentials).wrap_bio(requests, responses, server_side=True)
     try:
@@ -73,7 +74,8 @@ def as_file(content: bytes) -> Iterator[str]:
     reading, writing = os.pipe()
     with open(reading, "rb"), open(writing, "wb", buffering=0) as writer:
         os.set_blocking(writing, False)
-        if (written := writer.write(content)) != len(content):
+        written = writer.write(content)
+        if written != len(content):
             raise OSError(f"a certificate or key of {len(content)} bytes; allowed are {written}")
         writer.close()
         yield f"/dev/fd/{reading}"
