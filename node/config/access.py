@@ -139,7 +139,7 @@ class AccessSettings(OAuthSettings):
     @property
     def authenticates_clients(self) -> bool:
         """Whether at least one listener can authenticate its clients, by SASL or by certificates."""
-        return any(one.protocol.uses_sasl or self.client_auth(one) is not ssl.CERT_NONE for one in self.listeners)
+        return any(listener.protocol.uses_sasl or self.client_auth(listener) is not ssl.CERT_NONE for listener in self.listeners)
 
     @property
     def principal_rules(self) -> tuple[Rule, ...]:
@@ -163,7 +163,7 @@ class AccessSettings(OAuthSettings):
     @property
     def needs_passwords(self) -> bool:
         """Whether every client must log in as a user that the cluster stores: all listeners use SASL, without OAUTHBEARER."""
-        return all(one.protocol.uses_sasl for one in self.listeners) and OAUTHBEARER not in self.sasl_mechanism_names
+        return all(listener.protocol.uses_sasl for listener in self.listeners) and OAUTHBEARER not in self.sasl_mechanism_names
 
     @property
     def sasl_mechanism_names(self) -> tuple[str, ...]:
@@ -183,8 +183,8 @@ class AccessSettings(OAuthSettings):
             super_users = [Principal.parse(text) for text in self.super_users.split(";") if text.strip()]
         except ValueError as error:
             raise ConfigError(f"super_users: {error}") from error
-        if stranger := next((one for one in super_users if one.type != USER), None):
-            raise ConfigError(f"super_users: no client is {str(stranger)!r}; did you mean {USER}:{stranger.name}?")
+        if non_user := next((principal for principal in super_users if principal.type != USER), None):
+            raise ConfigError(f"super_users: no client is {str(non_user)!r}; did you mean {USER}:{non_user.name}?")
         return AccessPolicy(
             is_enforced=self.authorization == "acl" or (self.authorization == "auto" and self.authenticates_clients),
             super_users=frozenset(map(str, super_users)),

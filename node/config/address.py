@@ -28,8 +28,8 @@ def parse_voters(text: str) -> dict[int, Address]:
     """Parse `1@host:port,2@host:port,...` into addresses by node id. Raises ConfigError, also for an even number of voters."""
     voters: dict[int, Address] = {}
     for part in filter(None, (piece.strip() for piece in text.split(","))):
-        node_id, at, address = part.partition("@")
-        if not at or not node_id.isdigit():
+        node_id, separator, address = part.partition("@")
+        if not separator or not node_id.isdigit():
             raise ConfigError(f"voters has {part!r}; expected id@host:port")
         if int(node_id) in voters:
             raise ConfigError(f"voters names node {node_id} twice")

@@ -11,7 +11,7 @@ def security_values(config: AccessSettings) -> dict[str, str]:
         "connections.max.reauth.ms": str(config.connections_max_reauth_ms),
         "delegation.token.expiry.time.ms": str(config.delegation_token_expiry_time_ms),
         "delegation.token.max.lifetime.ms": str(config.delegation_token_max_lifetime_ms),
-        "listener.security.protocol.map": ",".join(f"{one.name}:{one.protocol}" for one in config.listeners),
+        "listener.security.protocol.map": ",".join(f"{listener.name}:{listener.protocol}" for listener in config.listeners),
         "quorumlog.audit.topic": config.audit_topic,
         "sasl.enabled.mechanisms": ",".join(config.sasl_mechanism_names),
         "sasl.oauthbearer.clock.skew.seconds": str(config.oauth_clock_skew_s),

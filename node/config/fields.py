@@ -28,10 +28,15 @@ def setting(
 
 def broker_setting(name: str, default: int | None = None, *, least: int | None = None) -> Any:
     """Declare a node setting from the Kafka broker setting `name`. `default` and `least` override Kafka's values."""
-    known = BROKER_SETTINGS[name]
-    if least is None and known.type in (SettingType.INT, SettingType.SHORT, SettingType.LONG):
-        least = known.least
-    return setting(known.documentation, known.value_of(known.default) if default is None else default, least=least, kafka=name)
+    kafka_setting = BROKER_SETTINGS[name]
+    if least is None and kafka_setting.type in (SettingType.INT, SettingType.SHORT, SettingType.LONG):
+        least = kafka_setting.least
+    return setting(
+        kafka_setting.documentation,
+        kafka_setting.value_of(kafka_setting.default) if default is None else default,
+        least=least,
+        kafka=name,
+    )
 
 
 def as_text(value: object) -> str:

@@ -46,38 +46,39 @@ class ListenerConfig:
 def parse_listeners(*, listen: str, advertised: str, protocols: str) -> tuple[ListenerConfig, ...]:
     """Parse the three listener settings into one `ListenerConfig` for each entry of `listen`, in order. Raises ConfigError."""
     listening = _named_addresses("kafka_listen", listen)
-    known = _named_addresses("kafka_advertised", advertised)
-    for name in known:
+    advertised_addresses = _named_addresses("kafka_advertised", advertised)
+    for name in advertised_addresses:
         if name not in listening:
             raise ConfigError(f"kafka_advertised names the listener {name}; kafka_listen has {', '.join(listening)}")
     by_name = _protocols(protocols)
     return tuple(
-        ListenerConfig(name, _protocol_of(name, by_name), address, known.get(name, address))
+        ListenerConfig(name, _protocol_of(name, by_name), address, advertised_addresses.get(name, address))
         for name, address in listening.items()
     )
 
 
 def _named_addresses(setting: str, text: str) -> dict[str, Address]:
-    found: dict[str, Address] = {}
+    addresses: dict[str, Address] = {}
     for part in filter(None, (piece.strip() for piece in text.split(","))):
         name, separator, address = part.partition(SEPARATOR)
         if not separator:
-            name, address = SecurityProtocol.PLAINTEXT, part
+            name = SecurityProtocol.PLAINTEXT
+            address = part
         name = name.upper()
-        if name in found:
+        if name in addresses:
             raise ConfigError(f"{setting} names the listener {name} twice")
-        found[name] = parse_address(setting, address)
-    return found
+        addresses[name] = parse_address(setting, address)
+    return addresses
 
 
 def _protocols(text: str) -> dict[str, SecurityProtocol]:
-    found = {}
+    protocols = {}
     for part in filter(None, (piece.strip() for piece in text.split(","))):
         name, _, protocol = part.partition(":")
         if protocol.upper() not in SecurityProtocol.__members__:
             raise ConfigError(f"kafka_protocols has {part!r}; expected NAME:PROTOCOL with one of {', '.join(SecurityProtocol)}")
-        found[name.upper()] = SecurityProtocol[protocol.upper()]
-    return found
+        protocols[name.upper()] = SecurityProtocol[protocol.upper()]
+    return protocols
 
 
 def _protocol_of(name: str, protocols: dict[str, SecurityProtocol]) -> SecurityProtocol:

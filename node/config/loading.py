@@ -57,19 +57,21 @@ def load_config(
     """
     try:
         text = "" if file is None else read_text(file)
-        of_file = parse_toml(text, str(file)) if text else {}
+        file_values = parse_toml(text, str(file)) if text else {}
     except TextError as error:
         raise ConfigError(str(error)) from error
     variables = environment if environment is not None else os.environ
     names = {spec.name: ENVIRONMENT_PREFIX + spec.name.upper() for spec in fields(NodeConfig)}
-    others = {name: variables[variable] for name, variable in names.items() if variable in variables} | dict(overrides or {})
+    overriding_values = {name: variables[variable] for name, variable in names.items() if variable in variables} | dict(
+        overrides or {}
+    )
     try:
-        return _checked(of_file | others, generation)
+        return _checked(file_values | overriding_values, generation)
     except ConfigError as error:
         name = _subject(str(error))
-        if (name in of_file or name.partition(".")[0] in of_file) and name not in others:
+        if (name in file_values or name.partition(".")[0] in file_values) and name not in overriding_values:
             raise ConfigError(located(str(error), text, str(file))) from error
-        if name in others and name not in (overrides or {}):
+        if name in overriding_values and name not in (overrides or {}):
             raise ConfigError(f"{error} (from {names[name]})") from error
         raise
 
@@ -92,14 +94,14 @@ def _subject(message: str) -> str:
 
 def _checked(values: Mapping[str, Any], generation: int) -> NodeConfig:
     """Convert raw values into a `NodeConfig`, and run all checks on it. Raises ConfigError."""
-    known = {spec.name: spec for spec in fields(NodeConfig)}
+    specs = {spec.name: spec for spec in fields(NodeConfig)}
     for name in values:
-        if name not in known:
+        if name not in specs:
             raise ConfigError(unknown_setting(name, values[name]))
-    for name, spec in known.items():
+    for name, spec in specs.items():
         if name not in values and spec.default is dataclasses.MISSING:
             raise ConfigError(f"{name} is not set: {spec.metadata['doc']}")
-    config = NodeConfig(**{name: _convert(known[name], value) for name, value in values.items()})
+    config = NodeConfig(**{name: _convert(specs[name], value) for name, value in values.items()})
     _check_together(config)
     check_risks(config, generation)
     return config
@@ -107,14 +109,15 @@ def _checked(values: Mapping[str, Any], generation: int) -> NodeConfig:
 
 def _convert(spec: "dataclasses.Field[Any]", value: Any) -> Any:
     """Convert a raw value to the type of its setting, and check its minimum and choices. Raises ConfigError."""
-    kinds: dict[object, Callable[[Any], Any]] = {int: _to_int, bool: _to_bool, str: lambda value: _to_text(spec, value)}
+    converters: dict[object, Callable[[Any], Any]] = {int: _to_int, bool: _to_bool, str: lambda value: _to_text(spec, value)}
     try:
-        converted = kinds[spec.type](value)
+        converted = converters[spec.type](value)
     except ConfigError:
         raise
     except ValueError:
         raise ConfigError(f"{spec.name} is {value!r}; expected {spec.type.__name__}") from None  # type: ignore[union-attr]
-    least, choices = spec.metadata["least"], spec.metadata["choices"]
+    least = spec.metadata["least"]
+    choices = spec.metadata["choices"]
     if least is not None and converted < least:
         raise ConfigError(f"{spec.name} is {converted}; the least allowed is {least}")
     if choices and converted not in choices:
@@ -127,9 +130,10 @@ def _to_text(spec: "dataclasses.Field[Any]", value: Any) -> str:
 
     A list for a setting that takes one value is reported later, as a risk (risks.py).
     """
-    name, text = spec.name, str(value)
+    name = spec.name
+    text = str(value)
     if name in SEPARATORS and isinstance(value, list):
-        return SEPARATORS[name].join(str(one).strip() for one in value)
+        return SEPARATORS[name].join(str(item).strip() for item in value)
     if name.endswith(("_dir", "_file")) or name == "oauth_keys":
         if type(value) in (list, dict, bool) and not os.path.lexists(text):
             raise ConfigError(f"{name} is {value!r}; expected one path")
@@ -227,10 +231,10 @@ def _check_request_size(config: NodeConfig) -> None:
 
     A batch that cannot reach the followers would block all later batches.
     """
-    most = MESSAGE_BYTES_MAX - config.replication_message_bytes - MESSAGE_MARGIN_BYTES
-    if config.request_bytes_max > most:
+    bytes_max = MESSAGE_BYTES_MAX - config.replication_message_bytes - MESSAGE_MARGIN_BYTES
+    if config.request_bytes_max > bytes_max:
         raise ConfigError(
-            f"request_bytes_max is {config.request_bytes_max}; the most allowed is {most}, which nodes can send each other"
+            f"request_bytes_max is {config.request_bytes_max}; the most allowed is {bytes_max}, which nodes can send each other"
         )
 
 

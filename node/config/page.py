@@ -131,7 +131,7 @@ These settings of topics and brokers are accepted and shown, so that Kafka's too
 
 def render() -> str:
     """Return the configuration reference page, in Markdown."""
-    brokers = [setting for setting in BROKER_SETTINGS.values() if not _is_topics(setting)]
+    brokers = [setting for setting in BROKER_SETTINGS.values() if not _is_topic_default(setting)]
     return "".join(
         (
             HEAD.format(prefix=ENVIRONMENT_PREFIX),
@@ -155,12 +155,12 @@ def render() -> str:
 
 
 def _node_tables() -> Iterator[str]:
-    left = list(dataclasses.fields(NodeConfig))
-    for subject, beginnings in SUBJECTS.items():
-        taken = dict.fromkeys(spec for beginning in beginnings.split() for spec in left if spec.name.startswith(beginning))
-        left = [spec for spec in left if spec not in taken]
-        yield SUBJECT.format(subject=subject) + _rows(map(_node_row, taken))
-    assert not left, f"the setting {left[0].name} needs a subject"
+    remaining = list(dataclasses.fields(NodeConfig))
+    for subject, prefixes in SUBJECTS.items():
+        matching = dict.fromkeys(spec for prefix in prefixes.split() for spec in remaining if spec.name.startswith(prefix))
+        remaining = [spec for spec in remaining if spec not in matching]
+        yield SUBJECT.format(subject=subject) + _rows(map(_node_row, matching))
+    assert not remaining, f"the setting {remaining[0].name} needs a subject"
 
 
 def _rows(rows: Iterable[str]) -> str:
@@ -176,15 +176,15 @@ def _by_reason(settings: Iterable[Setting]) -> Iterator[str]:
     names: defaultdict[str, list[str]] = defaultdict(list)
     for setting in settings:
         if setting.documentation.startswith(NO_EFFECT):
-            both = dict.fromkeys(name for name in (setting.name, setting.broker_name) if name)
-            names[setting.documentation.removeprefix(NO_EFFECT)] += map(_code, both)
-    for reason, of_reason in names.items():
-        yield textwrap.fill(f"- {', '.join(of_reason)}: {reason}", PAGE_WIDTH, subsequent_indent="  ")
+            both_names = dict.fromkeys(name for name in (setting.name, setting.broker_name) if name)
+            names[setting.documentation.removeprefix(NO_EFFECT)] += map(_code, both_names)
+    for reason, setting_names in names.items():
+        yield textwrap.fill(f"- {', '.join(setting_names)}: {reason}", PAGE_WIDTH, subsequent_indent="  ")
 
 
-def _is_topics(setting: Setting) -> bool:
+def _is_topic_default(setting: Setting) -> bool:
     """Return whether a broker setting is the default of a topic setting."""
-    return any(setting.name == topics.broker_name for topics in TOPIC_SETTINGS.values())
+    return any(setting.name == topic_setting.broker_name for topic_setting in TOPIC_SETTINGS.values())
 
 
 def _node_row(spec: "dataclasses.Field[Any]") -> str:

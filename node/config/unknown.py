@@ -22,11 +22,12 @@ def unknown_setting(name: str, value: object) -> str:
     while isinstance(value, dict) and value:  # TOML reads a key with dots as nested tables
         part, value = next(iter(value.items()))
         name += f".{part}"
-    specs, dotted = fields(NodeConfig), name.lower().replace("_", ".")
-    ours = ({spec.metadata["kafka"]: spec.name for spec in specs} | OF_KAFKA).get(dotted)
-    if ours is None and name.startswith("log."):
+    specs = fields(NodeConfig)
+    dotted = name.lower().replace("_", ".")
+    node_name = ({spec.metadata["kafka"]: spec.name for spec in specs} | OF_KAFKA).get(dotted)
+    if node_name is None and name.startswith("log."):
         return f"unknown setting {name!r}; `quorumlog configs alter broker --all-brokers` sets the defaults of topics"
-    known = sorted(spec.name for spec in specs)
-    if nearest := [ours] if ours else difflib.get_close_matches(dotted.replace(".", "_"), known, n=1):
+    setting_names = sorted(spec.name for spec in specs)
+    if nearest := [node_name] if node_name else difflib.get_close_matches(dotted.replace(".", "_"), setting_names, n=1):
         return f"unknown setting {name!r}; did you mean {nearest[0]!r}?"
-    return f"unknown setting {name!r}; known are {', '.join(known)}"
+    return f"unknown setting {name!r}; known are {', '.join(setting_names)}"

@@ -20,10 +20,11 @@ class Decisions:
 
     def on_image(self, old: Image, image: Image, records: tuple[Record, ...] | None) -> None:
         """Count the ISR changes and elections in a metadata update. A snapshot (`records` is None) is not counted."""
-        changed = {(one.topic_id, one.partition) for one in records or () if isinstance(one, PartitionChange)}
+        changed = {(record.topic_id, record.partition) for record in records or () if isinstance(record, PartitionChange)}
         for topic_id, partition in changed:
             name = image.topic_names.get(topic_id, "")
-            before, after = old.partition(name, partition), image.partition(name, partition)
+            before = old.partition(name, partition)
+            after = image.partition(name, partition)
             if before is not None and after is not None and after.leader == self._node_id:
                 self._count(before, after)
 

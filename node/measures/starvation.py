@@ -62,7 +62,8 @@ class Starvation:
         while True:
             await sleep(PROBE_S)
             # From one wake-up to the next, without a gap: the node may be stopped during a probe, too.
-            due, woken = woken + PROBE_S, self._now()
+            due = woken + PROBE_S
+            woken = self._now()
             self.on_probe(max(0.0, woken - due))
 
     def on_probe(self, lag_s: float) -> None:

@@ -27,8 +27,12 @@ class CoreReports:
     """Produces the reports that belong to no feature: about this node, its replicas, and the cluster."""
 
     def __init__(self, config: NodeConfig, leading: Leading, scrubber: Scrubber, controller: ControllerClient) -> None:
-        self._config, self._scrubber, self._controller = config, scrubber, controller
-        self._replicas, self._cluster, self._clock = leading.replicas, leading.cluster, leading.clock
+        self._config = config
+        self._scrubber = scrubber
+        self._controller = controller
+        self._replicas = leading.replicas
+        self._cluster = leading.cluster
+        self._clock = leading.clock
 
     def reporters(self) -> list[Reporter]:
         return [
@@ -47,7 +51,8 @@ class CoreReports:
 
     def _lineage(self, question: Question) -> reports.Lineage | None:
         """Return a topic's lineage, or None if the topic does not exist or the cluster's level has no lineages."""
-        image, name = self._cluster.image, question.resource
+        image = self._cluster.image
+        name = question.resource
         if image.level < DISASTER_RECOVERY or name not in image.topics:
             return None
         return reports.lineage_report(image.topics[name].topic_id, image.lineages.get(name, ()))
@@ -58,52 +63,56 @@ class CoreReports:
         A gateway need not have DESCRIBE_CONFIGS on the topic. The topic id must match, because a later topic of the same name may
         have another owner.
         """
-        if (given := self._cluster.image.subscription_configs.get(question.resource)) is None:
+        subscription = self._cluster.image.subscription_configs.get(question.resource)
+        if subscription is None:
             return None
-        lineage = self._lineage(question._replace(resource=given[TOPIC]))
-        return lineage if lineage and lineage["topic_id"] == given[TOPIC_ID] else None
+        lineage = self._lineage(question._replace(resource=subscription[TOPIC]))
+        return lineage if lineage and lineage["topic_id"] == subscription[TOPIC_ID] else None
 
     def _compactions(self, question: Question) -> list[Compaction]:
         return [
             Compaction(
-                partition=one.tp.partition,
-                node=one.node_id,
-                dirty_ratio=round(one.compaction.dirt(self._clock.wall_ms()).ratio, 4),
-                last_run_ms=one.compaction.last_run_ms,
-                request_met=one.compaction.request_met,
+                partition=replica.tp.partition,
+                node=replica.node_id,
+                dirty_ratio=round(replica.compaction.dirt(self._clock.wall_ms()).ratio, 4),
+                last_run_ms=replica.compaction.last_run_ms,
+                request_met=replica.compaction.request_met,
             )
-            for one in self._replicas.of_topic(question.resource, self._cluster.image)
+            for replica in self._replicas.of_topic(question.resource, self._cluster.image)
         ]
 
     def _verifications(self, question: Question) -> list[Verification]:
         return [
             Verification(
-                partition=one.tp.partition,
-                node=one.node_id,
-                size=one.size,
-                left_bytes=self._scrubber.left_bytes_of(one),
-                request=one.config.quorumlog_scrub_request,
-                is_requested=one.scrubbing.is_requested,
-                damaged_segments=one.scrubbing.damaged,
-                is_irreplaceable=self._scrubber.is_irreplaceable(one),
+                partition=replica.tp.partition,
+                node=replica.node_id,
+                size=replica.size,
+                left_bytes=self._scrubber.left_bytes_of(replica),
+                request=replica.config.quorumlog_scrub_request,
+                is_requested=replica.scrubbing.is_requested,
+                damaged_segments=replica.scrubbing.damaged,
+                is_irreplaceable=self._scrubber.is_irreplaceable(replica),
             )
-            for one in self._replicas.of_topic(question.resource, self._cluster.image)
+            for replica in self._replicas.of_topic(question.resource, self._cluster.image)
         ]
 
     def _places(self, _question: Question) -> dict[str, NodeLocation]:
         """Return the host and rack of each broker. Kafka's protocol has a field for the rack only."""
         return {
-            str(node): NodeLocation(host=one.host, rack=one.rack) for node, one in sorted(self._cluster.image.brokers.items())
+            str(node): NodeLocation(host=broker.host, rack=broker.rack)
+            for node, broker in sorted(self._cluster.image.brokers.items())
         }
 
     def _probations(self, _question: Question) -> dict[str, str]:
-        return {str(node): str(one.probation) for node, one in sorted(self._cluster.image.brokers.items()) if one.probation}
+        return {
+            str(node): str(broker.probation) for node, broker in sorted(self._cluster.image.brokers.items()) if broker.probation
+        }
 
     def _facts(self, _question: Question) -> NodeFacts:
         config = self._config
         return {
             "version": version("quorumlog"),
-            "certificates": {use: int(at) for use, at in read_expiries(certificate_files(config)).items()},
+            "certificates": {use: int(expiry) for use, expiry in read_expiries(certificate_files(config)).items()},
             "http": {"port": parse_address("http_listen", config.http_listen).port, "tls": config.http_tls},
         }
 

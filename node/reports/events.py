@@ -39,9 +39,12 @@ def _page(history: History, position: int) -> dict[str, Any]:
     events = [_fields(entry, event) for entry, event in page.events]
     start = skipped if events and events[0]["index"] == index else 0  # the node may have forgotten that entry
     shown = next(portions(events[start:], PAGE_BYTES_MAX))
-    end, next_index, is_last = start + len(shown), page.next_index, page.is_last
+    end = start + len(shown)
+    next_index = page.next_index
+    is_last = page.is_last
     if end < len(events):
-        next_index, is_last = events[end]["index"], False
+        next_index = events[end]["index"]
+        is_last = False
         if sent := sum(event["index"] == next_index for event in events[:end]):
             next_index = WITHIN + next_index * EVENTS_PER_ENTRY + sent
     return {"events": shown, "next_index": next_index, "first_time_ms": page.first_time_ms, "is_last": is_last}

@@ -94,11 +94,11 @@ def _format(
     only_new_cluster: bool,
 ) -> str:
     """Format the store unless it has an identity, and return the message for the user. Raises StorageRefused."""
-    held = read_identity(store)
-    if held is None:
+    identity = read_identity(store)
+    if identity is None:
         if store.get(RESTORE_KEY) is not None:
             raise StorageRefused(f"{data_dir} has an incomplete restore: run `quorumlog recover` again, or empty the directory")
-        ids = [int(part) for part in voters.split(",") if part.strip()]
+        voter_ids = [int(part) for part in voters.split(",") if part.strip()]
         storage_id = str(uuid4())
         if users:
             from ..controller.first_users import parse_users, save_first_users
@@ -109,16 +109,16 @@ def _format(
             cluster_id=cluster_id,
             node_id=node_id,
             storage_id=storage_id,
-            voters=ids,
+            voters=voter_ids,
             only_new_cluster=only_new_cluster,
         )
         return f"formatted {data_dir} for node {node_id} of cluster {cluster_id!r}, storage id {storage_id}"
-    if (held.cluster_id, held.node_id) == (cluster_id, node_id) and ignore_formatted:
+    if (identity.cluster_id, identity.node_id) == (cluster_id, node_id) and ignore_formatted:
         if not only_new_cluster:
             allow_old_cluster(store)
         ignored = ", so --add-scram has no effect" if users else ""
         return f"{data_dir} is formatted for node {node_id} of cluster {cluster_id!r} already{ignored}"
-    raise StorageRefused(f"{data_dir} is formatted already, for node {held.node_id} of cluster {held.cluster_id!r}")
+    raise StorageRefused(f"{data_dir} is formatted already, for node {identity.node_id} of cluster {identity.cluster_id!r}")
 
 
 @click.command("rebuild")
@@ -132,16 +132,16 @@ def rebuild_command(data_dir: str) -> None:
 
     from quorumlog.partitions.log.rebuild import Rebuilt, rebuild
 
-    def show(one: Rebuilt) -> None:
-        click.echo(f"{one.directory}: {one.report}")
+    def show(rebuilt: Rebuilt) -> None:
+        click.echo(f"{rebuilt.directory}: {rebuilt.report}")
 
     try:
         with open_storage(data_dir) as (disk, store):
-            done = rebuild(disk, store, wall_ms=SystemClock().wall_ms(), progress=show)
+            results = rebuild(disk, store, wall_ms=SystemClock().wall_ms(), progress=show)
             store.sync()
     except StorageError as error:
         refuse(str(error))
-    click.echo(f"rebuilt the indexes of {counted(len(done), 'partition')}")
+    click.echo(f"rebuilt the indexes of {counted(len(results), 'partition')}")
 
 
 @click.command("voters")

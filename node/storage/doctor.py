@@ -91,18 +91,18 @@ class Examination:
             yield Finding(NOTE, STRAYS_DIRECTORY, problem, "`quorumlog stray list` shows them. Delete what you do not need.")
 
     def _identity(self) -> Iterator[Finding]:
-        place = f"{self.data_dir}/store"
+        store_path = f"{self.data_dir}/store"
         try:
             identity = read_identity(self._store)
             if identity is None:
                 yield Finding(
-                    ERROR, place, "the directory is not formatted", "Run `quorumlog format`, or use the right directory."
+                    ERROR, store_path, "the directory is not formatted", "Run `quorumlog format`, or use the right directory."
                 )
                 return
             self.summary |= {"cluster_id": identity.cluster_id, "node_id": identity.node_id, "storage_id": identity.storage_id}
             self._add_voter(identity)
         except (StorageRefused, Fatal) as error:
-            yield Finding(ERROR, place, str(error), ANEW)
+            yield Finding(ERROR, store_path, str(error), ANEW)
 
     def _add_voter(self, identity: StorageIdentity) -> None:
         if identity.node_id in identity.voters or holds_log(self._store):
@@ -121,31 +121,38 @@ class Examination:
         counts = dict.fromkeys(("partitions", "segments", "batches", "bytes"), 0)
         self.summary |= counts
         for name in self._disk.list(LOGS_DIRECTORY):
-            directory, owner = f"{LOGS_DIRECTORY}/{name}", parse_directory_name(name)
+            directory = f"{LOGS_DIRECTORY}/{name}"
+            owner = parse_directory_name(name)
             if owner is None:
                 yield Finding(NOTE, directory, "this is not the directory of a partition", "Move it to another place.")
                 continue
             try:
-                keys, writes = Keys(owner[1], owner[0].partition), journaled.get(directory, ())
-                found = examine(self._disk, self._store, directory, keys, read_batches=not quick, journaled=writes)
+                keys = Keys(owner[1], owner[0].partition)
+                writes = journaled.get(directory, ())
+                examined = examine(self._disk, self._store, directory, keys, read_batches=not quick, journaled=writes)
             except StorageError as error:
                 yield Finding(ERROR, directory, str(error), self._advice(Kind.DAMAGED)[1])
                 continue
-            of_one = {"partitions": 1, "segments": found.segments, "batches": found.batches, "bytes": found.size}
-            self.summary |= {key: self.summary[key] + count for key, count in of_one.items()}
-            for problem in found.problems:
+            partition_counts = {
+                "partitions": 1,
+                "segments": examined.segments,
+                "batches": examined.batches,
+                "bytes": examined.size,
+            }
+            self.summary |= {key: self.summary[key] + count for key, count in partition_counts.items()}
+            for problem in examined.problems:
                 severity, advice = self._advice(problem.kind)
                 yield Finding(severity, directory, problem.text, advice)
 
     def _lost_directories(self) -> Iterator[Finding]:
         """Yield an error for each partition that has records according to the store, but no directory."""
         parsed = map(parse_directory_name, self._disk.list(LOGS_DIRECTORY))
-        there = {(owner[1], owner[0].partition) for owner in parsed if owner is not None}
+        existing = {(owner[1], owner[0].partition) for owner in parsed if owner is not None}
         for topic_id, partition in sorted(stored_partitions(self._store)):
             keys = Keys(topic_id, partition)
             checkpoint = read_checkpoint(self._store, keys)
             is_empty = checkpoint is None or checkpoint.recovery_point <= read_log_start(self._store, keys)
-            if (topic_id, partition) not in there and not is_empty:
+            if (topic_id, partition) not in existing and not is_empty:
                 problem = f"the directory of partition {partition} of the topic with id {topic_id} is gone"
                 yield Finding(ERROR, LOGS_DIRECTORY, problem, self._advice(Kind.DAMAGED)[1])
 
@@ -190,6 +197,6 @@ def doctor(data_dir: str, quick: bool, output: str) -> None:
 
 def _summary_text(summary: dict[str, Any], findings: list[Finding]) -> str:
     owner = f"node {summary['node_id']} of cluster {summary['cluster_id']!r}" if "node_id" in summary else summary["data_dir"]
-    held = f"{counted(summary['partitions'], 'partition')}, {counted(summary['segments'], 'segment')}"
+    contents = f"{counted(summary['partitions'], 'partition')}, {counted(summary['segments'], 'segment')}"
     errors = sum(finding.severity == ERROR for finding in findings)
-    return f"{owner}: {held}, {summary['bytes'] // MIB} MiB: {errors or 'no'} error{'s' * (errors != 1)}"
+    return f"{owner}: {contents}, {summary['bytes'] // MIB} MiB: {errors or 'no'} error{'s' * (errors != 1)}"

@@ -16,9 +16,10 @@ def find_incomplete(paths: Iterable[str]) -> dict[str, str]:
 
     The value for each path is a message with the cause and the remedy.
     """
-    read, found = cache(_read), {}
-    for given in paths:
-        path = Path(os.path.abspath(given))
+    read = cache(_read)
+    messages = {}
+    for given_path in paths:
+        path = Path(os.path.abspath(given_path))
         directory = path if os.path.isdir(path) else path.parent
         if directory.parent.name != LOGS_DIRECTORY:
             continue
@@ -28,12 +29,12 @@ def find_incomplete(paths: Iterable[str]) -> dict[str, str]:
         problems = [] if contents.damage is None else [f"{root / JOURNAL} may have had later records, but {contents.damage}."]
         if any(_lacks(root / write.path, write) for write in writes if path in (directory, root / write.path)):
             problems.append(
-                f"{root / JOURNAL} has records that {given} lacks. To write them to the segments, start the node. "
+                f"{root / JOURNAL} has records that {given_path} lacks. To write them to the segments, start the node. "
                 f"If it must not start, run `quorumlog rebuild --data-dir {shlex.quote(str(root))}`."
             )
         if problems:
-            found[given] = " ".join(problems)
-    return found
+            messages[given_path] = " ".join(problems)
+    return messages
 
 
 def _read(journal: Path) -> Contents:

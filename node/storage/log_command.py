@@ -56,20 +56,20 @@ def dump(path: str, records: bool, output: str) -> None:
     incomplete = find_incomplete([path])
     is_valid = True
     file = ""
-    for segment, found in _read(path):
+    for segment, batch in _read(path):
         if output == "text" and segment.path != file:
             file = segment.path
             click.echo(file)
-        if isinstance(found, DamagedBatch):
+        if isinstance(batch, DamagedBatch):
             is_valid = False
             if output == "text":
-                click.echo(f"NOT VALID: {found.reason}")
+                click.echo(f"NOT VALID: {batch.reason}")
             else:
-                print_data(output, damage_fields(segment.path, found))
+                print_data(output, damage_fields(segment.path, batch))
             continue
-        fields = batch_fields(segment.path, found)
+        fields = batch_fields(segment.path, batch)
         if records:
-            is_valid &= _add_records(fields, segment, found)
+            is_valid &= _add_records(fields, segment, batch)
         if output != "text":
             print_data(output, fields)
             continue
@@ -95,7 +95,8 @@ def verify(paths: Sequence[str], output: str) -> None:
     The exit status is 1 if a batch is not valid, or if the node's journal has records that the files lack, as after a power
     failure. The last batch may be incomplete if the node runs, or was killed: the node removes such a batch when it starts.
     """
-    results, incomplete = [], find_incomplete(paths)
+    results = []
+    incomplete = find_incomplete(paths)
     for path in paths:
         result = _verified(path) | {"incomplete": incomplete.get(path)}
         results.append(result)
@@ -126,12 +127,12 @@ def _read(path: str) -> Iterator[tuple[Segment, Found | DamagedBatch]]:
         refuse(str(error))
 
 
-def _add_records(fields: dict[str, Any], segment: Segment, found: Found) -> bool:
+def _add_records(fields: dict[str, Any], segment: Segment, scanned: Found) -> bool:
     """Add a batch's records to `fields`. If they cannot be decoded despite a valid CRC, add the error and return False."""
     fields["records"] = shown = []
     try:
-        batch = segment.read(found.position, found.header.size)
-        for record in iterate_records(batch, found.header, decompressed_bytes_max=DECOMPRESSED_BYTES_MAX):
+        batch_bytes = segment.read(scanned.position, scanned.header.size)
+        for record in iterate_records(batch_bytes, scanned.header, decompressed_bytes_max=DECOMPRESSED_BYTES_MAX):
             shown.append(record_fields(record))
     except (BatchError, StorageError) as error:
         fields["is_valid"], fields["error"] = False, str(error)
@@ -142,15 +143,17 @@ def _add_records(fields: dict[str, Any], segment: Segment, found: Found) -> bool
 def _verified(path: str) -> dict[str, Any]:
     """Check all batches of a segment file or log directory, and return their counts, offsets and errors."""
     result: dict[str, Any] = {"path": path, "files": 0, "batches": 0, "bytes": 0, "first_offset": None, "next_offset": None}
-    errors, file, missing = [], "", 0
-    for segment, found in _read(path):
+    errors = []
+    file = ""
+    missing = 0
+    for segment, batch in _read(path):
         if segment.path != file:
             file = segment.path
             result["files"] += 1
-        if isinstance(found, DamagedBatch):
-            errors.append(damage_fields(segment.path, found))
+        if isinstance(batch, DamagedBatch):
+            errors.append(damage_fields(segment.path, batch))
             continue
-        header = found.header
+        header = batch.header
         if result["next_offset"] is None:
             result["first_offset"] = header.base_offset
         else:
@@ -162,7 +165,9 @@ def _verified(path: str) -> dict[str, Any]:
 
 
 def _summary(result: dict[str, Any]) -> str:
-    files, batches, errors = result["files"], result["batches"], len(result["errors"])
+    files = result["files"]
+    batches = result["batches"]
+    errors = len(result["errors"])
     range_text = f", offsets {result['first_offset']} to {result['next_offset'] - 1}" if batches else ""
     verdict = f"{errors} places are not valid" if errors else "incomplete" if result["incomplete"] else "valid"
     line = f"{result['path']}: {counted(batches, 'batch', 'batches')} in {counted(files, 'file')}{range_text}: {verdict}"

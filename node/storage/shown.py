@@ -92,7 +92,11 @@ def escaped(data: bytes | None) -> str | None:
     if data is None:
         return None
     text = data.replace(b"\\", b"\\\\").decode("utf-8", "backslashreplace")
-    return text if text.isprintable() else "".join(one if one.isprintable() else ascii(one)[1:-1] for one in text)
+    return (
+        text
+        if text.isprintable()
+        else "".join(character if character.isprintable() else ascii(character)[1:-1] for character in text)
+    )
 
 
 def quoted(text: str | None) -> str:

@@ -42,40 +42,40 @@ class StrayRecords:
         self._directory = directory
         self._ends: dict[int, list[tuple[int, bool]]] = {}  # by producer id: offsets of markers, and whether they commit
         try:
-            self._read_ends()
+            self._read_markers()
             for records in self.batches():
                 self.count += len(records)
-                self.largest = max([self.largest, *(len(one.key or b"") + len(one.value or b"") for one in records)])
+                self.largest = max([self.largest, *(len(record.key or b"") + len(record.value or b"") for record in records)])
         except (StorageError, BatchError, OSError) as error:
             raise Unreadable(f"{directory}: {error}") from error
 
     def batches(self) -> Iterator[list[Record]]:
         """Yield the records of each committed batch, in the order of their offsets."""
-        for segment, found in self._read():
-            if isinstance(found, DamagedBatch):
+        for segment, scanned in self._read():
+            if isinstance(scanned, DamagedBatch):
                 return  # the incomplete end
-            header = found.header
+            header = scanned.header
             if header.is_control or not header.record_count or not self._is_committed(header):
                 continue
-            batch = segment.read(found.position, header.size)
+            batch = segment.read(scanned.position, header.size)
             yield list(iterate_records(batch, header, decompressed_bytes_max=DECOMPRESSED_BYTES_MAX))
 
     def _read(self) -> Iterator[tuple[Segment, Found | DamagedBatch]]:
         names = sorted(name for name in os.listdir(self._directory) if base_offset_of(name) is not None)
         return read_files([segment_file(ReadOnlyFiles(), f"{self._directory}/{name}") for name in names])
 
-    def _read_ends(self) -> None:
+    def _read_markers(self) -> None:
         """Collect the transaction markers of each producer. Raises Unreadable if a batch other than the last one is invalid."""
-        for segment, found in self._read():
+        for segment, scanned in self._read():
             if self.incomplete is not None:
                 raise Unreadable(f"the log is damaged: {self.incomplete}")
-            if isinstance(found, DamagedBatch):
-                self.incomplete = found.reason
-            elif found.header.is_control:
-                marker = read_marker(segment.read(found.position, found.header.size), found.header)
+            if isinstance(scanned, DamagedBatch):
+                self.incomplete = scanned.reason
+            elif scanned.header.is_control:
+                marker = read_marker(segment.read(scanned.position, scanned.header.size), scanned.header)
                 if marker is not None:
-                    end = (found.header.base_offset, marker.is_commit)
-                    self._ends.setdefault(found.header.producer_id, []).append(end)
+                    marker_entry = (scanned.header.base_offset, marker.is_commit)
+                    self._ends.setdefault(scanned.header.producer_id, []).append(marker_entry)
 
     def _is_committed(self, header: BatchHeader) -> bool:
         """Return whether a batch is outside any transaction, or the next marker of its producer is a commit.
@@ -84,6 +84,6 @@ class StrayRecords:
         """
         if not header.is_transactional:
             return True
-        ends = self._ends.get(header.producer_id, [])
-        index = bisect_right(ends, header.last_offset, key=lambda end: end[0])
-        return index < len(ends) and ends[index][1]
+        markers = self._ends.get(header.producer_id, [])
+        index = bisect_right(markers, header.last_offset, key=lambda marker: marker[0])
+        return index < len(markers) and markers[index][1]

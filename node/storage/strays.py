@@ -28,22 +28,23 @@ class Stray:
 def find_strays(data_dir: Path) -> Iterator[Stray]:
     """Yield the stray logs of a data directory, sorted by name. Raises OSError if the directory is missing or unreadable."""
     os.listdir(data_dir)
-    place, reasons = data_dir / STRAYS_DIRECTORY, {}
+    strays_path = data_dir / STRAYS_DIRECTORY
+    reasons = {}
     with suppress(FileNotFoundError):
-        reasons = parse_reasons((place / REASONS).read_bytes())
-    for directory in sorted(place.iterdir()) if place.is_dir() else ():
+        reasons = parse_reasons((strays_path / REASONS).read_bytes())
+    for directory in sorted(strays_path.iterdir()) if strays_path.is_dir() else ():
         owner = parse_directory_name(directory.name)
         if owner is None:
             continue
         with suppress(FileNotFoundError):  # deleted meanwhile
             segments = [entry.stat() for entry in directory.iterdir() if base_offset_of(entry.name) is not None]
-            known = reasons.get(directory.name, {})
+            move = reasons.get(directory.name, {})
             yield Stray(
                 directory=str(directory),
                 topic=owner[0].topic,
                 partition=owner[0].partition,
-                size=sum(one.st_size for one in segments),
-                moved_ms=known.get("at_ms") or int(directory.stat().st_ctime * 1000),
-                written_ms=max((int(one.st_mtime * 1000) for one in segments), default=None),
-                reason=known.get("reason"),
+                size=sum(status.st_size for status in segments),
+                moved_ms=move.get("at_ms") or int(directory.stat().st_ctime * 1000),
+                written_ms=max((int(status.st_mtime * 1000) for status in segments), default=None),
+                reason=move.get("reason"),
             )

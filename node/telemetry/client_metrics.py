@@ -88,10 +88,10 @@ class ClientMetricsExport:
         request = ExportMetricsServiceRequest.FromString(bytes(data))  # the same fields as the MetricsData that clients send
         if len(request.resource_metrics) > RESOURCES_MAX:
             raise Refused(f"they are of {len(request.resource_metrics)} resources; at most {RESOURCES_MAX} are allowed")
-        for of_resource in request.resource_metrics:
-            attributes = of_resource.resource.attributes
-            names = push.client | {"service.namespace": self._cluster_id}
-            if not any(one.key == SERVICE for one in attributes):
-                names[SERVICE] = "kafka-client"
-            attributes.extend(KeyValue(key=key, value=AnyValue(string_value=value)) for key, value in names.items())
+        for resource_metrics in request.resource_metrics:
+            attributes = resource_metrics.resource.attributes
+            labels = push.client | {"service.namespace": self._cluster_id}
+            if not any(attribute.key == SERVICE for attribute in attributes):
+                labels[SERVICE] = "kafka-client"
+            attributes.extend(KeyValue(key=key, value=AnyValue(string_value=value)) for key, value in labels.items())
         self._collector.export(request)

@@ -25,7 +25,8 @@ class Collector:
         def setting(name: str) -> str:
             return environment.get(f"OTEL_EXPORTER_OTLP_METRICS_{name}") or environment.get(f"OTEL_EXPORTER_OTLP_{name}", "")
 
-        url, compression = urlparse(endpoint), COMPRESSIONS.get(setting("COMPRESSION").strip().lower())
+        url = urlparse(endpoint)
+        compression = COMPRESSIONS.get(setting("COMPRESSION").strip().lower())
         is_plain = url.scheme != "https" and (
             setting("INSECURE").lower() == "true" if setting("INSECURE") else url.scheme == "http"
         )

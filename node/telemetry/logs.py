@@ -39,7 +39,9 @@ class TextFormatter(logging.Formatter):
         line = super().formatMessage(record)
         if line.isprintable():
             return line
-        return "".join([one if one.isprintable() else one.encode("unicode_escape").decode() for one in line])
+        return "".join(
+            [character if character.isprintable() else character.encode("unicode_escape").decode() for character in line]
+        )
 
 
 class JsonFormatter(logging.Formatter):
@@ -64,9 +66,11 @@ class JsonFormatter(logging.Formatter):
             "logger": record.name,
             "message": record.getMessage(),
         }
-        if (tp := _partition_of(record)) is not None:
+        tp = _partition_of(record)
+        if tp is not None:
             line |= {"topic": tp.topic, "partition": tp.partition}
-            if (epoch := self.epoch_of(tp)) is not None:
+            epoch = self.epoch_of(tp)
+            if epoch is not None:
                 line["epoch"] = epoch
         if (request := self._current_span()).is_recording():  # a task that began in a request can live longer
             line["trace_id"] = f"{request.get_span_context().trace_id:032x}"

@@ -42,7 +42,7 @@ def read_metrics(observed: Mapping[str, Observe], durations: Mapping[str, Observ
         try:
             numbers = list(observed[name]()) if name in observed else []
             series = durations[name]() if name in durations else ()
-            histograms = [Buckets(labels, list(one.counts), one.sum_s) for labels, one in series]
+            histograms = [Buckets(labels, list(histogram.counts), histogram.sum_s) for labels, histogram in series]
         except Exception:
             logger.exception("the metric %s cannot be read", name)
         else:

@@ -53,7 +53,8 @@ class Sources(Value, frozen=True):
 
 def observers(sources: Sources) -> dict[str, Observe]:
     """Return the observers of all gauges and counters, by the name of the metric."""
-    services, answers = sources.services, sources.schema_answers
+    services = sources.services
+    answers = sources.schema_answers
     return {
         **_of_clients(services, sources.dispatcher, sources.clients),
         **_of_partitions(services, sources.decisions),
@@ -63,10 +64,10 @@ def observers(sources: Sources) -> dict[str, Observe]:
         **_of_tenant_rates(services),
         **{name: observe for feature in sources.features for name, observe in feature.observers().items()},
         "subscription.state": _subscription_states(services, sources.is_controller),
-        "registry.requests": by_label("status", lambda: {str(one): count for one, count in dict(answers).items()}),
+        "registry.requests": by_label("status", lambda: {str(status): count for status, count in dict(answers).items()}),
         "processor.wait": single(lambda: sources.starvation.waited_s),
         "starved": single(lambda: int(sources.starvation.is_starved)),
-        "certificate.expiry": lambda: [Observation(at, {"use": use}) for use, at in sources.expiries().items()],
+        "certificate.expiry": lambda: [Observation(expiry, {"use": use}) for use, expiry in sources.expiries().items()],
     }
 
 
@@ -75,12 +76,14 @@ def observers_of_durations(sources: Sources) -> dict[str, ObserveDurations]:
     times = sources.clients.times
 
     def by_phase() -> Iterator[Labelled]:
-        for key, of_api in list(times.by_api.items()):
-            for phase, durations in zip(PHASES, of_api.phases, strict=True):
-                yield {"api": api_name(key), "phase": phase}, durations
+        for api_key, api_times in list(times.by_api.items()):
+            for phase, durations in zip(PHASES, api_times.phases, strict=True):
+                yield {"api": api_name(api_key), "phase": phase}, durations
 
     return {
-        "request.duration": lambda: [({"api": api_name(key)}, of_api.total) for key, of_api in list(times.by_api.items())],
+        "request.duration": lambda: [
+            ({"api": api_name(api_key)}, api_times.total) for api_key, api_times in list(times.by_api.items())
+        ],
         "request.phase.duration": by_phase,
         "flush.duration": lambda: [({}, sources.services.replicas.effects.flusher.durations)],
         "event_loop.lag": lambda: [({}, sources.starvation.lags)],
@@ -88,7 +91,8 @@ def observers_of_durations(sources: Sources) -> dict[str, ObserveDurations]:
 
 
 def _of_clients(services: Services, dispatcher: Dispatcher, clients: Clients) -> dict[str, Observe]:
-    traffic, results = services.writes.traffic, services.authenticator.results
+    traffic = services.writes.traffic
+    results = services.authenticator.results
 
     def known(counts: Mapping[str, int]) -> Callable[[], Mapping[str, int]]:
         """Return a function that drops the counts of deleted topics, and then returns `counts`."""
@@ -112,8 +116,8 @@ def _of_clients(services: Services, dispatcher: Dispatcher, clients: Clients) ->
         "answers.held": single(lambda: clients.answers.bytes),
         "throttled": by_label("quota", lambda: services.throttling.throttled_s),
         "authentications": lambda: [
-            Observation(count, {"mechanism": mechanism, "result": "accepted" if is_right else "failed"})
-            for (mechanism, is_right), count in dict(results).items()
+            Observation(count, {"mechanism": mechanism, "result": "accepted" if is_accepted else "failed"})
+            for (mechanism, is_accepted), count in dict(results).items()
         ],
     }
 
@@ -139,8 +143,10 @@ def _of_partitions(services: Services, decisions: Decisions) -> dict[str, Observ
     return {
         "partitions": by_label("role", by_role),
         "partitions.under_replicated": single(under_replicated),
-        "partitions.under_min_isr": single(lambda: sum(len(one.isr) < one.min_insync_replicas for one in led())),
-        "partitions.damaged": single(lambda: sum(one.damage is not None for one in list(replicas.by_id.values()))),
+        "partitions.under_min_isr": single(
+            lambda: sum(len(partition.isr) < partition.min_insync_replicas for partition in led())
+        ),
+        "partitions.damaged": single(lambda: sum(partition.damage is not None for partition in list(replicas.by_id.values()))),
         "isr.shrinks": single(lambda: decisions.isr_shrinks),
         "isr.expands": single(lambda: decisions.isr_expands),
         "leader.elections": single(lambda: decisions.elections),
@@ -200,18 +206,22 @@ def _subscription_states(services: Services, is_controller: Callable[[], bool]) 
 
     It has an authorizer of its own, because the threads that read metrics must not write to the cache of the node's authorizer.
     """
-    authorizer, lock = Authorizer(lambda: services.image, services.authorizer.policy), threading.Lock()
+    authorizer = Authorizer(lambda: services.image, services.authorizer.policy)
+    lock = threading.Lock()
 
-    def observe(name: str, given: Mapping[str, str]) -> Observation:
+    def observe(name: str, settings: Mapping[str, str]) -> Observation:
         with lock:
-            state = state_of(authorizer, name, given)
-        return Observation(1, {"group": name, "state": "failing" if state == RUNNING and OUTAGE in given else state})
+            state = state_of(authorizer, name, settings)
+        return Observation(1, {"group": name, "state": "failing" if state == RUNNING and OUTAGE in settings else state})
 
-    return lambda: [observe(*one) for one in services.image.subscription_configs.items()] if is_controller() else []
+    return lambda: (
+        [observe(*subscription) for subscription in services.image.subscription_configs.items()] if is_controller() else []
+    )
 
 
 def _of_disk(services: Services, compactor: Compactor, scrubber: Scrubber) -> dict[str, Observe]:
-    space, flusher = services.space, services.replicas.effects.flusher
+    space = services.space
+    flusher = services.replicas.effects.flusher
     return {
         "disk.size": single(lambda: space.total),
         "disk.free": single(lambda: space.free),
@@ -258,7 +268,7 @@ def _of_dedup(services: Services) -> dict[str, Observe]:
         ]
 
     return {
-        "dedup.dropped": of_each(lambda one: one.dropped),
-        "dedup.ids": of_each(lambda one: len(one.ids)),
-        "dedup.forgotten": of_each(lambda one: one.ids.forgotten_early),
+        "dedup.dropped": of_each(lambda dedup: dedup.dropped),
+        "dedup.ids": of_each(lambda dedup: len(dedup.ids)),
+        "dedup.forgotten": of_each(lambda dedup: dedup.ids.forgotten_early),
     }

@@ -83,7 +83,7 @@ class MetricsExport:
         self._read = read
         self._worker = worker
         self._interval_s = interval_s
-        self._fails = False
+        self._is_failing = False
 
     async def run(self, measure: Callable[[], Awaitable[None]]) -> None:
         """Call `measure` and then send the metrics, once in each interval, until the task is cancelled."""
@@ -102,12 +102,12 @@ class MetricsExport:
         except Exception:  # whatever a collector answers, the node goes on
             logger.exception("metrics cannot be sent to %s", self._endpoint)
             result = MetricExportResult.FAILURE
-        fails = result is not MetricExportResult.SUCCESS
-        if fails and not self._fails:
+        is_failing = result is not MetricExportResult.SUCCESS
+        if is_failing and not self._is_failing:
             logger.warning("the collector %s takes no metrics; the node tries again every %g s", self._endpoint, self._interval_s)
-        elif self._fails and not fails:
+        elif self._is_failing and not is_failing:
             logger.info("the collector %s takes metrics again", self._endpoint)
-        self._fails = fails
+        self._is_failing = is_failing
 
     def _collect_and_send(self) -> MetricExportResult:
         data = self._read()
@@ -125,11 +125,13 @@ def metrics_data(readings: Iterable[Reading], resource: Resource, started_ns: in
     """Convert readings to the SDK's `MetricsData` for export. `started_ns` is the Unix time at which the counters started."""
     now_ns = time.time_ns()
     metrics = [
-        Metric(f"{PREFIX}.{one.metric.name}", one.metric.meaning, one.metric.unit, _points(one, started_ns, now_ns))
-        for one in readings
+        Metric(
+            f"{PREFIX}.{reading.metric.name}", reading.metric.meaning, reading.metric.unit, _points(reading, started_ns, now_ns)
+        )
+        for reading in readings
     ]
-    of_scope = ScopeMetrics(scope=InstrumentationScope(PREFIX), metrics=metrics, schema_url="")
-    return MetricsData([ResourceMetrics(resource=resource, scope_metrics=[of_scope], schema_url="")])
+    scope_metrics = ScopeMetrics(scope=InstrumentationScope(PREFIX), metrics=metrics, schema_url="")
+    return MetricsData([ResourceMetrics(resource=resource, scope_metrics=[scope_metrics], schema_url="")])
 
 
 def _points(reading: Reading, started_ns: int, now_ns: int) -> Gauge | Sum | Histogram:

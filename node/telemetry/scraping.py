@@ -17,7 +17,8 @@ class Scraped(Collector):
     """A Prometheus collector that calls `read` at each scrape, and converts the readings to metric families."""
 
     def __init__(self, read: Callable[[], Iterable[Reading]], target: Mapping[str, object]) -> None:
-        self._read, self._target = read, target
+        self._read = read
+        self._target = target
 
     def describe(self) -> list[Family]:
         """Return no descriptions. Without this method, the registry would read all metrics when the collector is registered."""

@@ -47,28 +47,30 @@ class Telemetry:
         self._page = Shared(self._make_page)
         self._worker = ThreadWorker("collector")  # another one, because a collector may not answer for seconds
         self._export: MetricsExport | None = None
-        self._of_clients: ClientMetricsExport | None = None
+        self._client_export: ClientMetricsExport | None = None
         self._traces: Traces | None = None
         config = sources.services.config
         endpoint = collector_of(config, os.environ)
-        observed, durations = observers(sources), observers_of_durations(sources)
+        observed = observers(sources)
+        durations = observers_of_durations(sources)
         assert {*observed, *durations} == METRICS.keys(), {*observed, *durations} ^ METRICS.keys()
         self._read = partial(read_metrics, observed, durations)
-        has_more = "OTEL_RESOURCE_ATTRIBUTES" in os.environ
+        has_extra_attributes = "OTEL_RESOURCE_ATTRIBUTES" in os.environ
         scrape = self._read if config.http_users_file else lambda: with_pseudonyms(self._read(), sources.services.image)
-        self._scraped = Scraped(scrape, _resource_of(config).attributes if has_more else attributes_of(config))
+        self._scraped = Scraped(scrape, _resource_of(config).attributes if has_extra_attributes else attributes_of(config))
         REGISTRY.register(self._scraped)
         if endpoint:
-            self._send_to(endpoint, config)
+            self._create_exporters(endpoint, config)
 
-    def _send_to(self, endpoint: str, config: NodeConfig) -> None:
+    def _create_exporters(self, endpoint: str, config: NodeConfig) -> None:
         """Create the exporters for a collector. They are imported here, so that a node without a collector never loads them."""
         from .client_metrics import ClientMetricsExport
         from .otlp import MetricsExport, metrics_data, span_provider
         from .traces import Traces
 
-        self._of_clients = ClientMetricsExport(endpoint, self._worker, cluster_id=config.cluster_id)
-        resource, started_ns = _resource_of(config), time.time_ns()
+        self._client_export = ClientMetricsExport(endpoint, self._worker, cluster_id=config.cluster_id)
+        resource = _resource_of(config)
+        started_ns = time.time_ns()
         self._export = MetricsExport(
             endpoint, lambda: metrics_data(self._read(), resource, started_ns), self._worker, interval_s=config.otlp_interval_s
         )
@@ -88,9 +90,9 @@ class Telemetry:
         tasks.spawn(self._sources.starvation.watch(), "starvation")
         if self._export is not None:
             tasks.spawn(self._export.run(self._measure), "metrics to a collector")
-        if self._of_clients is not None:
-            tasks.spawn(self._of_clients.run(), "metrics of clients to a collector")
-            self._sources.services.client_metrics.forward = self._of_clients.take
+        if self._client_export is not None:
+            tasks.spawn(self._client_export.run(), "metrics of clients to a collector")
+            self._sources.services.client_metrics.forward = self._client_export.take
         if self._traces is not None:
             self._traces.start(self._sources.dispatcher)
 
@@ -115,8 +117,8 @@ class Telemetry:
         if self._traces is not None:
             closing.append(self._traces.close(self._worker))
         await asyncio.gather(*closing)  # together, because each waits for the collector
-        if self._of_clients is not None:
-            self._of_clients.close()
+        if self._client_export is not None:
+            self._client_export.close()
         self._renderer.close()
         REGISTRY.unregister(self._scraped)
 
@@ -133,9 +135,9 @@ class Shared:
 
     async def get(self) -> bytes:
         """Return a page whose build began after this call. Callers that wait together share it."""
-        before = self._begun
+        last_begun = self._begun
         async with self._lock:
-            if self._made <= before:
+            if self._made <= last_begun:
                 self._begun += 1
                 self._page = await self._make()
                 self._made = self._begun

@@ -130,9 +130,12 @@ class Traces(Listener):
 
     def _follow(self, partition: Partition, batch: Appended, request: Span) -> None:
         """Start the sync and commit spans of an appended batch, and register the callbacks that end them."""
-        tp, now_ns, end_offset = partition.tp, time.time_ns(), batch.last_offset + 1
-        context, links = set_span_in_context(request), list(links_in(batch.buffers))
-        about: dict[str, str | int] = {
+        tp = partition.tp
+        now_ns = time.time_ns()
+        end_offset = batch.last_offset + 1
+        context = set_span_in_context(request)
+        links = list(links_in(batch.buffers))
+        batch_attributes: dict[str, str | int] = {
             "messaging.destination.name": tp.topic,
             "messaging.destination.partition.id": str(tp.partition),
             "quorumlog.leader_epoch": partition.leader_epoch,
@@ -141,8 +144,8 @@ class Traces(Listener):
             "messaging.message.body.size": batch.size,
         }
 
-        def begin(name: str, **more: int) -> Span:
-            attributes = about | {f"quorumlog.{key}": value for key, value in more.items()}
+        def begin(name: str, **extra_attributes: int) -> Span:
+            attributes = batch_attributes | {f"quorumlog.{key}": value for key, value in extra_attributes.items()}
             return self._tracer.start_span(name, context, attributes=attributes, links=links, start_time=now_ns)
 
         followed = Followed(end_offset, {node: begin("sync", node=node) for node in partition.isr}, begin("commit"))
@@ -184,13 +187,13 @@ def _end(followed: Followed, node: NodeId) -> None:
 
 def links_in(buffers: Iterable[Buffer]) -> Iterable[Link]:
     """Yield a span link for each distinct W3C trace context in the record headers of an uncompressed batch."""
-    found: dict[tuple[bytes, ...], None] = {}
+    trace_contexts: dict[tuple[bytes, ...], None] = {}
     for buffer in buffers:
         for match in TRACEPARENT.finditer(buffer):
-            found[match.groups()] = None
-            if len(found) == LINKS_MAX:
+            trace_contexts[match.groups()] = None
+            if len(trace_contexts) == LINKS_MAX:
                 break
-    for trace_id, span_id, flags in found:
+    for trace_id, span_id, flags in trace_contexts:
         context = SpanContext(int(trace_id, 16), int(span_id, 16), is_remote=True, trace_flags=TraceFlags(int(flags, 16)))
         if context.is_valid:
             yield Link(context)
