@@ -25,18 +25,18 @@ def check_listeners(config: NodeConfig) -> None:
 
 def addresses_of(host: str) -> list[str]:
     """Resolve a host name to all its IP addresses: `localhost` may be 127.0.0.1 and ::1. Raises OSError."""
-    found = socket.getaddrinfo(host, None, type=socket.SOCK_STREAM)
-    return list(dict.fromkeys(str(place[0]) for *_, place in found))
+    entries = socket.getaddrinfo(host, None, type=socket.SOCK_STREAM)
+    return list(dict.fromkeys(str(socket_address[0]) for *_, socket_address in entries))
 
 
 def listening_socket(name: str, address: Address) -> socket.socket:
     """Create a TCP socket that is bound to `address`. Raises a ConfigError that names the setting `name`."""
     with explained(name, address):
-        family, _, _, _, place = socket.getaddrinfo(address.host, address.port, type=socket.SOCK_STREAM)[0]
+        family, _, _, _, socket_address = socket.getaddrinfo(address.host, address.port, type=socket.SOCK_STREAM)[0]
         bound = socket.socket(family, socket.SOCK_STREAM)
         try:
             bound.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)  # connections of the previous process may still exist
-            bound.bind(place)
+            bound.bind(socket_address)
         except OSError:
             bound.close()
             raise

@@ -166,14 +166,16 @@ class Node:
         )
         self._cold_reads = ColdReads([self._workers[name] for name in READERS_FOR_CLIENTS])
         self.features = self._make_features()
-        self.audit, self.schemas = self.feature(Auditing).log, self.feature(Schemas).registry
+        self.audit = self.feature(Auditing).log
+        self.schemas = self.feature(Schemas).registry
         self.throttling = Throttling(host.clock)
         self.cluster.subscribe(self.throttling.on_image)
         self.clients = Clients(
             config, image=lambda: self.cluster.image, wait_of_connection=self.throttling.wait_of_connection, now=host.clock.now
         )
         self.cluster.subscribe(self.clients.on_image)
-        self.clients.on_left, self.clients.holds_locks = self._on_client_left, self.feature(Shares).holds_locks
+        self.clients.on_left = self._on_client_left
+        self.clients.holds_locks = self.feature(Shares).holds_locks
         self._provider_keys = self._make_provider_keys() if OAUTHBEARER in config.sasl_mechanism_names else None
         self.services = self._make_services()
         self.cluster.subscribe(self.services.authorizer.on_image)
@@ -183,7 +185,7 @@ class Node:
 
     def feature(self, kind: type[F]) -> F:
         """Return this node's instance of the feature class `kind`."""
-        return next(one for one in self.features if isinstance(one, kind))
+        return next(feature for feature in self.features if isinstance(feature, kind))
 
     # --- assembling
 
@@ -197,7 +199,8 @@ class Node:
         events = QuorumEvents(
             self.cluster, self._deliver, activate=self._activate, deactivate=self._deactivate, on_voters=self.addresses.on_voters
         )
-        connect, on_gone = self.addresses.connect, self._on_voter_gone
+        connect = self.addresses.connect
+        on_gone = self._on_voter_gone
         self.link = QuorumLink(config.node_id, self.peers, self.failure_detector, self._tasks, connect=connect, on_gone=on_gone)
         quorum = Quorum(
             quorum_config(config),
@@ -304,7 +307,8 @@ class Node:
         )
 
     def _make_session(self, identity: StorageIdentity) -> BrokerSession:
-        config, storage_id = self.config, UUID(identity.storage_id)
+        config = self.config
+        storage_id = UUID(identity.storage_id)
         return BrokerSession(
             registration_of(config, incarnation_id=self._incarnation_id, storage_id=storage_id, levels=self.host.levels),
             self.cluster,

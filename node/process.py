@@ -65,8 +65,8 @@ def run_node(config: NodeConfig) -> int:
 async def _run(config: NodeConfig, started: float) -> int:
     """Open and check the storage, ports and certificates, run the node until a signal stops it, and return the exit status."""
     stop = asyncio.Event()
-    for number in (signal.SIGTERM, signal.SIGINT):
-        asyncio.get_running_loop().add_signal_handler(number, stop.set)
+    for signal_number in (signal.SIGTERM, signal.SIGINT):
+        asyncio.get_running_loop().add_signal_handler(signal_number, stop.set)
     try:
         _require_directory(config)
         with open_storage(config.data_dir) as (disk, store):
@@ -111,10 +111,12 @@ async def _serve(
         await second_node.check()
         node = Node(config, _make_host(disk, store, peers, objects), on_fatal=_stop_at_once)
         second_node.serve(peers, node.cluster)
-        ignored_rules, is_open = IgnoredRules(config, store, identity.generation), asyncio.Event()
+        ignored_rules = IgnoredRules(config, store, identity.generation)
+        is_open = asyncio.Event()
         node.cluster.subscribe(ignored_rules.on_image)
         schema_routes = _make_schema_routes(node, is_open)
-        telemetry, tasks = _make_telemetry(node, certificates, schema_routes), Tasks(_stop_at_once)
+        telemetry = _make_telemetry(node, certificates, schema_routes)
+        tasks = Tasks(_stop_at_once)
         telemetry.start(tasks)
         http = HttpListener(
             tasks,
@@ -135,7 +137,7 @@ async def _serve(
         logger.info("node %d of cluster %s is up after %.2f s", config.node_id, config.cluster_id, time.monotonic() - started)
         # Clients may connect when the image is current. With an empty image they would learn that their topics are gone.
         refusal = None
-        async with beside(second_node.watch(_end_refused), "check the node id"):
+        async with beside(second_node.watch(_exit_refused), "check the node id"):
             is_registered = await _first_of(node.registered(), stop.wait())
         if is_registered and (refusal := ignored_rules.check(node.cluster.image)) is None:
             await _open_to_clients(config, node, certificates)
@@ -247,7 +249,7 @@ def _unformatted(config: NodeConfig) -> StorageRefused:
     )
 
 
-def _end_refused(error: StorageRefused) -> None:
+def _exit_refused(error: StorageRefused) -> None:
     """Log the error and exit the process at once, with EXIT_REFUSED.
 
     The node is not registered, so it has nothing to hand over.

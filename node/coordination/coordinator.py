@@ -41,8 +41,13 @@ class Coordinator(ABC, Generic[LedT]):
     """
 
     def __init__(self, topic: NewTopic, config: NodeConfig, leading: Leading, controller: ControllerClient) -> None:
-        self._topic, self._config, self._leading, self._controller = topic, config, leading, controller
-        self._cluster, self._clock, self._tasks = leading.cluster, leading.clock, leading.tasks
+        self._topic = topic
+        self._config = config
+        self._leading = leading
+        self._controller = controller
+        self._cluster = leading.cluster
+        self._clock = leading.clock
+        self._tasks = leading.tasks
         self._led = leading.partition_tasks.register(self._begin_shard, lambda partition: partition.tp.topic == topic.name)
         self._to_load: dict[LedT, None] = {}
         self._loading: asyncio.Task[None] | None = None
@@ -71,7 +76,8 @@ class Coordinator(ABC, Generic[LedT]):
 
     def led_by_us(self, key: str) -> LedT:
         """Return this node's shard for `key`, and give it priority if it waits to be loaded. Raises NOT_COORDINATOR."""
-        index, partitions = self.partition_of(key), self._leading.replicas.partitions
+        index = self.partition_of(key)
+        partitions = self._leading.replicas.partitions
         led = None if index is None else self._led.get(partitions.get(TopicPartition(self._topic.name, index)))
         if led is None:
             raise ClusterError(ErrorCode.not_coordinator, f"node {self._config.node_id} is not the coordinator of {key!r}")
@@ -143,7 +149,8 @@ class Coordinator(ABC, Generic[LedT]):
                 self._loading = self._tasks.spawn(self._load(), f"load {self._topic.name}")
 
     async def _load(self) -> None:
-        loaded, started = 0, self._clock.now()
+        loaded = 0
+        started = self._clock.now()
         try:
             while self._to_load:
                 led = next(iter(self._to_load))

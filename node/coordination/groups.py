@@ -26,7 +26,8 @@ from .led_shard import State
 from .replies import Answer, Outcome
 from .tenant_limit import TenantLimit
 
-READ_WAIT_MAX_S, READ_PAUSE_S = 5.0, 0.02
+READ_WAIT_MAX_S = 5.0
+READ_PAUSE_S = 0.02
 
 
 class GroupCoordinator(Coordinator[LedGroups]):

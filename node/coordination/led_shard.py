@@ -94,7 +94,9 @@ class LedShard(PartitionTask, Generic[ShardT]):
     ) -> None:
         self.partition = partition
         self.state = State.LOADING
-        self._leading, self._clock, self._cluster = leading, leading.clock, leading.cluster
+        self._leading = leading
+        self._clock = leading.clock
+        self._cluster = leading.cluster
         self._make_shard = make_shard
         self._load_later = load_later
         self._perform = perform
@@ -126,7 +128,9 @@ class LedShard(PartitionTask, Generic[ShardT]):
 
     async def load(self) -> None:
         """Replay the log up to its present end. While this node leads, only the shard itself appends to it."""
-        life, started, end = self._life, self._clock.now(), self.partition.log_end_offset
+        life = self._life
+        started = self._clock.now()
+        end = self.partition.log_end_offset
         try:
             await self._replay_to(end, life)
         except (ClusterError, BatchError, CorruptRecord) as error:
@@ -184,7 +188,7 @@ class LedShard(PartitionTask, Generic[ShardT]):
             raise
         else:
             if all(reply.waiter != waiter for reply in result.replies):
-                self._bound(answer)
+                self._limit_wait(answer)
         return answer
 
     def _refuse(self, waiter: Waiter, error: ClusterError) -> None:
@@ -231,7 +235,7 @@ class LedShard(PartitionTask, Generic[ShardT]):
                 f"{partition.tp} has {counted(len(partition.isr), 'replica')} in sync and needs {partition.min_insync_replicas}",
             )
 
-    def _bound(self, answer: Answer) -> None:
+    def _limit_wait(self, answer: Answer) -> None:
         """Fail a request whose reply is left to a later operation if it still has none after PARKED_MAX_S."""
         timeout = ClusterError(ErrorCode.rebalance_in_progress, f"nothing came of it within {PARKED_MAX_S:.0f} s")
         handle = asyncio.get_running_loop().call_later(
@@ -257,7 +261,9 @@ class LedShard(PartitionTask, Generic[ShardT]):
 
     def _log(self, records: Sequence[LogRecord], writer: Writer | None) -> bool:
         """Append the records of a decision to the partition. If that fails, drop the shard and return False."""
-        partition, appender, guard = self.partition, self.partition.appender, None if writer is None else writer.guard
+        partition = self.partition
+        appender = self.partition.appender
+        guard = None if writer is None else writer.guard
         try:
             for batch in batches_of(records, wall_ms=self._clock.wall_ms(), bytes_max=partition.batch_bytes_max, writer=writer):
                 append = partial(appender.append, appender.admit_own(batch), acks=-1, guard=guard)
@@ -335,7 +341,8 @@ class LedShard(PartitionTask, Generic[ShardT]):
         self._replies.fail(ClusterError(code, reason))
         if self._timer is not None:
             self._timer.cancel()
-            self._timer, self._timer_at = None, float("inf")
+            self._timer = None
+            self._timer_at = float("inf")
 
     # --- time
 
@@ -343,25 +350,26 @@ class LedShard(PartitionTask, Generic[ShardT]):
         """Set the one timer to the next deadline. A timer that fires too early only checks, and is set again."""
         if self.state is not State.SERVING:
             return
-        at = min(self._shard.next_deadline(), self._replies.next_deadline())
-        if at < self._timer_at:
-            self._set_timer(at)
+        deadline = min(self._shard.next_deadline(), self._replies.next_deadline())
+        if deadline < self._timer_at:
+            self._set_timer(deadline)
 
-    def _set_timer(self, at: float) -> None:
+    def _set_timer(self, deadline: float) -> None:
         if self._timer is not None:
             self._timer.cancel()
-        self._timer_at = at
-        self._timer = asyncio.get_running_loop().call_later(max(0.0, at - self._clock.now()), self._on_timer)
+        self._timer_at = deadline
+        self._timer = asyncio.get_running_loop().call_later(max(0.0, deadline - self._clock.now()), self._on_timer)
 
     def _on_timer(self) -> None:
         try:
-            self._on_time()
+            self._handle_deadlines()
         except StorageError as error:  # of an append: no request waits for a timer, so nothing else would stop the node
             self._leading.tasks.on_fatal(error)
 
-    def _on_time(self) -> None:
+    def _handle_deadlines(self) -> None:
         """Expire the replies that were not committed in time, and let the shard handle its due deadlines."""
-        self._timer, self._timer_at = None, float("inf")
+        self._timer = None
+        self._timer_at = float("inf")
         now = self._clock.now()
         self._replies.expire(
             now, ClusterError(ErrorCode.coordinator_not_available, f"{self.partition.tp}: not committed in time")

@@ -33,8 +33,10 @@ class MarkerWriter:
     """Appends transaction markers to the partitions that this node leads, on the orders of coordinators."""
 
     def __init__(self, leading: Leading, groups: GroupCoordinator) -> None:
-        self._leading, self._groups = leading, groups
-        self._cluster, self._replicas = leading.cluster, leading.replicas
+        self._leading = leading
+        self._groups = groups
+        self._cluster = leading.cluster
+        self._replicas = leading.replicas
 
     async def write(self, orders: Sequence[MarkerOrder]) -> list[ErrorCode]:
         """Append the markers of these orders, wait for their commits, and return an error code for each partition of each order.
@@ -154,9 +156,9 @@ class MarkerSender:
                     sending.codes.set_exception(PeerGone(str(error)))
             return
         for sending in sendings:
-            own, codes = codes[: len(sending.order.targets)], codes[len(sending.order.targets) :]
+            own_codes, codes = codes[: len(sending.order.targets)], codes[len(sending.order.targets) :]
             if not sending.codes.done():
-                sending.codes.set_result(own)
+                sending.codes.set_result(own_codes)
 
     async def _codes(self, node_id: NodeId, orders: list[MarkerOrder]) -> list[ErrorCode]:
         """Have the markers written, locally or by a call to the node, and return the error codes of all targets."""

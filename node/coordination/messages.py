@@ -58,7 +58,7 @@ def encode_question(question: Question) -> bytes:
 
 def decode_question(data: bytes) -> Question:
     message = parsed(pb.TransactionQuestion, data)
-    partitions = tuple(TopicPartition(one.topic, one.partition) for one in message.partitions)
+    partitions = tuple(TopicPartition(tp.topic, tp.partition) for tp in message.partitions)
     return Question(
         message.transactional_id, Producer(message.producer_id, message.producer_epoch), message.is_adding, partitions
     )
@@ -79,22 +79,22 @@ def decode_codes(data: bytes, expected: int) -> list[ErrorCode]:
 def encode_orders(orders: Sequence[MarkerOrder]) -> bytes:
     message = pb.MarkerOrders()
     for order in orders:
-        one = message.orders.add(is_commit=order.marker.is_commit, is_strict=order.is_strict, decision=order.decision)
-        (one.producer_id, one.producer_epoch), one.coordinator_epoch = order.producer, order.marker.coordinator_epoch
-        one.note = order.marker.note
+        encoded = message.orders.add(is_commit=order.marker.is_commit, is_strict=order.is_strict, decision=order.decision)
+        (encoded.producer_id, encoded.producer_epoch), encoded.coordinator_epoch = order.producer, order.marker.coordinator_epoch
+        encoded.note = order.marker.note
         for topic_id, partition, leader_epoch in order.targets:
-            one.targets.add(topic_id=topic_id.bytes, partition=partition, leader_epoch=leader_epoch)
+            encoded.targets.add(topic_id=topic_id.bytes, partition=partition, leader_epoch=leader_epoch)
     return message.SerializeToString()
 
 
 def decode_orders(data: bytes) -> list[MarkerOrder]:
     return [
         MarkerOrder(
-            Producer(one.producer_id, one.producer_epoch),
-            Marker(one.is_commit, one.coordinator_epoch, one.note),
-            one.is_strict,
-            one.decision,
-            tuple(Target(UUID(bytes=target.topic_id), target.partition, target.leader_epoch) for target in one.targets),
+            Producer(order.producer_id, order.producer_epoch),
+            Marker(order.is_commit, order.coordinator_epoch, order.note),
+            order.is_strict,
+            order.decision,
+            tuple(Target(UUID(bytes=target.topic_id), target.partition, target.leader_epoch) for target in order.targets),
         )
-        for one in parsed(pb.MarkerOrders, data).orders
+        for order in parsed(pb.MarkerOrders, data).orders
     ]

@@ -57,7 +57,8 @@ class Replies:
         """
         if len(self._waiting) >= WAITING_MAX:
             raise ClusterError(ErrorCode.coordinator_not_available, f"{WAITING_MAX} requests wait for this coordinator")
-        waiter, answer = next(self._ids), asyncio.get_running_loop().create_future()
+        waiter = next(self._ids)
+        answer = asyncio.get_running_loop().create_future()
         self._waiting[waiter] = answer
         answer.add_done_callback(lambda _: self._waiting.pop(waiter, None))
         return waiter, answer
@@ -75,8 +76,8 @@ class Replies:
     def release(self, high_watermark: Offset) -> None:
         """Deliver the held replies whose records are committed at this high watermark."""
         while self._held and self._held[0].end_offset <= high_watermark:
-            held = self._held.popleft()
-            _settle(held.answer, held.outcome)
+            reply = self._held.popleft()
+            _settle(reply.answer, reply.outcome)
 
     def next_deadline(self) -> float:
         return self._held[0].deadline if self._held else NEVER

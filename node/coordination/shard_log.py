@@ -30,7 +30,8 @@ def batches_of(records: Sequence[LogRecord], *, wall_ms: int, bytes_max: int, wr
         record_size = RECORD_OVERHEAD + len(record.key) + len(record.value or b"")
         if chosen and size + record_size > bytes_max:
             yield _batch(chosen, writer)
-            chosen, size = [], BATCH_OVERHEAD
+            chosen = []
+            size = BATCH_OVERHEAD
         chosen.append(Record(offset=len(chosen), timestamp=wall_ms, key=record.key, value=record.value))
         size += record_size
     if chosen:

@@ -22,7 +22,10 @@ class TenantLimit:
     def __init__(
         self, setting: str, owner_of: Callable[[str], Tenant | None], held: Callable[[], Iterable[str]], clock: Clock
     ) -> None:
-        self._setting, self._owner_of, self._held, self._clock = setting, owner_of, held, clock
+        self._setting = setting
+        self._owner_of = owner_of
+        self._held = held
+        self._clock = clock
         self._logged_at = float("-inf")
         self._full: dict[str, int] = {}  # recent counts that have led to a refusal, by prefix
         self._cleared_at = float("-inf")
@@ -32,16 +35,18 @@ class TenantLimit:
 
         The cause is also logged, because most of these responses have no field for a message.
         """
-        if (tenant := self._owner_of(name)) is None or (most := tenant.numbers.get(self._setting)) is None:
+        tenant = self._owner_of(name)
+        if tenant is None or (limit := tenant.numbers.get(self._setting)) is None:
             return
         if self._clock.now() >= self._cleared_at + RECOUNT_S:
             self._full, self._cleared_at = {}, self._clock.now()
-        if (count := self._full.get(tenant.prefix, -1)) < most:
-            count = sum(self._owner_of(one) is tenant for one in self._held() if tenant.prefix in one)
-        if count < most:
+        count = self._full.get(tenant.prefix, -1)
+        if count < limit:
+            count = sum(self._owner_of(existing) is tenant for existing in self._held() if tenant.prefix in existing)
+        if count < limit:
             return
         self._full[tenant.prefix] = count
-        reason = f"{name[:200]!r} is refused: tenant {tenant.name!r} has {count} on this node; {self._setting} is {most}"
+        reason = f"{name[:200]!r} is refused: tenant {tenant.name!r} has {count} on this node; {self._setting} is {limit}"
         if self._clock.now() - self._logged_at >= LOG_PAUSE_S:
             self._logged_at = self._clock.now()
             logger.warning("%s", reason)

@@ -197,12 +197,13 @@ class TransactionCoordinator(Coordinator[LedTransactions]):
 
         Stops if the shard is dropped. Its successor, here or on another node, takes over.
         """
-        life, decision = led.life, led.partition.high_watermark
-        left = sorted(effect.transaction.partitions)
+        life = led.life
+        decision = led.partition.high_watermark
+        remaining = sorted(effect.transaction.partitions)
         failures = count(1)
-        while left and _is_alive(led, life):
-            left = await self._send(led, effect, left, decision)
-            if left:
+        while remaining and _is_alive(led, life):
+            remaining = await self._send(led, effect, remaining, decision)
+            if remaining:
                 await sleep(pause_after(next(failures), first_pause_s=PAUSE_MIN_S, longest_pause_s=PAUSE_MAX_S))
         while _is_alive(led, life) and not self._complete(led, effect):
             await sleep(PAUSE_MAX_S)
@@ -215,20 +216,20 @@ class TransactionCoordinator(Coordinator[LedTransactions]):
         Partitions of deleted topics need no marker.
         """
         by_node: dict[NodeId, dict[TopicPartition, Target]] = {}
-        left: list[TopicPartition] = []
-        for place in partitions:
-            state = self._cluster.image.partition(place.topic, place.partition)
+        remaining: list[TopicPartition] = []
+        for tp in partitions:
+            state = self._cluster.image.partition(tp.topic, tp.partition)
             if state is None:
                 continue
             if state.leader == NO_LEADER:
-                left.append(place)
+                remaining.append(tp)
             else:
                 target = Target(state.topic_id, state.partition, state.leader_epoch)
-                by_node.setdefault(state.leader, {})[place] = target
+                by_node.setdefault(state.leader, {})[tp] = target
         sent = [self._send_to(node_id, led, effect, targets, decision) for node_id, targets in sorted(by_node.items())]
         for unsent in await asyncio.gather(*sent):
-            left += unsent
-        return sorted(left)
+            remaining += unsent
+        return sorted(remaining)
 
     async def _send_to(
         self, node_id: NodeId, led: LedTransactions, effect: EndDecided, targets: dict[TopicPartition, Target], decision: int
@@ -241,21 +242,23 @@ class TransactionCoordinator(Coordinator[LedTransactions]):
             codes = await self._markers.send(node_id, order)
         except PeerGone:
             return list(targets)
-        return [place for place, code in zip(targets, codes, strict=True) if code not in WRITTEN]
+        return [tp for tp, code in zip(targets, codes, strict=True) if code not in WRITTEN]
 
     def _note(self, led: LedTransactions, transaction: Transaction, decision: int) -> bytes:
         """Encode the note in a commit marker that a restore from the bucket needs. It is empty if no partition is uploaded."""
         image = self._cluster.image
         if image.bucket is None or image.level < DISASTER_RECOVERY or not transaction.is_commit:
             return b""
-        places = frozenset(
+        uploaded = frozenset(
             (image.topics[topic].topic_id, partition)
             for topic, partitions in transaction.by_topic().items()
             if topic in image.topics and is_uploaded(image, topic, self._leading.replicas.broker_defaults)
             for partition in partitions
         )
-        note = CommitNote(transaction.start_ms, transaction.update_ms, image.index, led.partition.tp.partition, decision, places)
-        return note.encode(image.bucket.bucket_id) if places else b""
+        note = CommitNote(
+            transaction.start_ms, transaction.update_ms, image.index, led.partition.tp.partition, decision, uploaded
+        )
+        return note.encode(image.bucket.bucket_id) if uploaded else b""
 
     def _complete(self, led: LedTransactions, effect: EndDecided) -> bool:
         """Log that the transaction is complete. Return False if the shard cannot log at present."""

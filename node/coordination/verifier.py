@@ -73,26 +73,27 @@ class Verifier:
         could otherwise be appended first. It is not called if the future was cancelled.
         """
         verdict: Verdict = asyncio.get_running_loop().create_future()
-        asker, place = (transactional_id, producer, is_adding), (tp, guard)
-        if (asker, place) in self._under_way:
-            self._under_way[asker, place].append((verdict, on_answer))
+        asker = (transactional_id, producer, is_adding)
+        guarded = (tp, guard)
+        if (asker, guarded) in self._under_way:
+            self._under_way[asker, guarded].append((verdict, on_answer))
             return verdict
         if asker not in self._waiting:
             self._waiting[asker] = {}
             self.tasks.spawn(self._resolve(asker), f"verify {transactional_id}")
-        self._waiting[asker].setdefault(place, []).append((verdict, on_answer))
+        self._waiting[asker].setdefault(guarded, []).append((verdict, on_answer))
         return verdict
 
     async def _resolve(self, asker: Asker) -> None:
         """Send one producer's waiting checks to the coordinator in one request, and deliver the result to each waiting batch."""
-        places = self._waiting.pop(asker)
-        self._under_way |= {(asker, place): waiting for place, waiting in places.items()}
-        codes = [ErrorCode.coordinator_not_available] * len(places)
+        by_partition = self._waiting.pop(asker)
+        self._under_way |= {(asker, guarded): waiting for guarded, waiting in by_partition.items()}
+        codes = [ErrorCode.coordinator_not_available] * len(by_partition)
         try:
-            codes = await self._codes(Question(*asker, tuple(tp for tp, _ in places)))
+            codes = await self._codes(Question(*asker, tuple(tp for tp, _ in by_partition)))
         finally:
-            for place, code in zip(places, codes, strict=True):
-                for verdict, on_answer in self._under_way.pop((asker, place)):
+            for guarded, code in zip(by_partition, codes, strict=True):
+                for verdict, on_answer in self._under_way.pop((asker, guarded)):
                     if not verdict.done():
                         _deliver(verdict, on_answer, code)
 

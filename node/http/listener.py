@@ -153,9 +153,9 @@ class _Connection(H11Protocol):
         super().connection_made(transport)
         if (tls := transport.get_extra_info("ssl_object")) is not None:
             self.app_state[CERTIFICATE] = tls.getpeercert(binary_form=True)
-        others: list[Any] = [one for one in self.connections if one is not self]
+        others: list[Any] = [connection for connection in self.connections if connection is not self]
         if len(others) >= CONNECTIONS_MAX:
-            oldest = min(others, key=lambda one: one.began)
+            oldest = min(others, key=lambda connection: connection.began)
             self.connections.discard(oldest)
             oldest.transport.abort()
 

@@ -68,7 +68,9 @@ def _allows_anonymous(config: NodeConfig) -> bool:
     if config.allow_anonymous_registry_access or not config.authenticates_clients:
         return True
     is_local = is_loopback(parse_address("http_listen", config.http_listen).host)
-    return any(is_local or not is_loopback(one.listen.host) for one in config.listeners if config.accepts_anonymous(one))
+    return any(
+        is_local or not is_loopback(listener.listen.host) for listener in config.listeners if config.accepts_anonymous(listener)
+    )
 
 
 async def log_in(client: Client, request: Request, rules: LoginRules, authenticator: Authenticator) -> None:

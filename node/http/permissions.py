@@ -90,10 +90,10 @@ class Permissions(Value, frozen=True):
             answer = await self.serve(_with_query(request, offset="", limit=""))
             if answer.status != 200:
                 return answer
-            found = [self._without_hidden(one) for one in json.loads(answer.body) if self._may_list(one)]
-            if not found and self._is_confined and "id" in self.call.path:  # an id of others is like an unknown one
+            visible = [self._without_hidden(item) for item in json.loads(answer.body) if self._may_list(item)]
+            if not visible and self._is_confined and "id" in self.call.path:  # an id of others is like an unknown one
                 await self._check_id(request)
-            return Answer(200, rendered(page(found, self.call)))
+            return Answer(200, rendered(page(visible, self.call)))
         answer = await self.serve(request)
         readable = [subject for subject in answer.about if self._may_read(subject)]
         if len(readable) == len(answer.about):
@@ -156,15 +156,15 @@ class Permissions(Value, frozen=True):
         answer = await self.serve(_with_query(request, offset="", limit=""))
         if answer.status != 200:
             return answer
-        found = json.loads(answer.body)
+        items = json.loads(answer.body)
         if self.route.path == "/contexts":
             subjects = await self._listed(Request("GET", "/subjects", "deleted=true"))
             used = {DEFAULT_CONTEXT, *map(context_of, filter(self._may_read, subjects))}
-            own = [context for context in found if context in used]
+            own = [context for context in items if context in used]
         elif "guid" in self.call.path:
-            own = [one for one in found if await self._may_read_id(one["context"], one["id"])]
+            own = [item for item in items if await self._may_read_id(item["context"], item["id"])]
         else:
-            own = [number for number in found if await self._may_read_id(context_of(self._subject), number)]
+            own = [number for number in items if await self._may_read_id(context_of(self._subject), number)]
         return Answer(200, rendered(page(own, self.call)))
 
     async def _may_read_id(self, context: str, number: int) -> bool:
@@ -175,7 +175,9 @@ class Permissions(Value, frozen=True):
         """Request a list from the registry, and return the names of all its subjects. Empty if the request is refused."""
         answer = await self._ask(_with_query(question, offset="", limit=""))
         return (
-            [one if isinstance(one, str) else one["subject"] for one in json.loads(answer.body)] if answer.status == 200 else []
+            [item if isinstance(item, str) else item["subject"] for item in json.loads(answer.body)]
+            if answer.status == 200
+            else []
         )
 
     async def _ask(self, question: Request) -> Answer:
@@ -188,13 +190,14 @@ class Permissions(Value, frozen=True):
 
     # --- references
 
-    async def _check_references(self, places: Iterable[SubjectVersion]) -> None:
+    async def _check_references(self, versions: Iterable[SubjectVersion]) -> None:
         """Check that the client may read these schema versions, and all that they refer to, directly or indirectly."""
-        waiting, seen = list(places), set[SubjectVersion]()
+        waiting = list(versions)
+        seen = set[SubjectVersion]()
         while waiting:
-            subject, number = place = waiting.pop()
-            if place not in seen:
-                seen.add(place)
+            subject, number = version = waiting.pop()
+            if version not in seen:
+                seen.add(version)
                 if len(seen) > REFERENCES_MAX:
                     raise RegistryError(Code.INVALID_SCHEMA, f"The request concerns more than {REFERENCES_MAX} references.")
                 self._check(Operation.DESCRIBE, subject)
@@ -212,10 +215,10 @@ class Permissions(Value, frozen=True):
         answer = await self._ask(_with_query(question, referenceFormat="qualified"))
         if answer.status != 200 or (answer.about and not any(map(self._may_read, answer.about))):
             return []
-        found = json.loads(answer.body)
-        listed = (one for one in found if isinstance(one, dict) and "schema" in one and self._may_list(one))
-        schemas = [found] if isinstance(found, dict) else listed if isinstance(found, list) else []
-        return [(one["subject"], one["version"]) for schema in schemas for one in schema.get("references", ())]
+        body = json.loads(answer.body)
+        listed = (item for item in body if isinstance(item, dict) and "schema" in item and self._may_list(item))
+        schemas = [body] if isinstance(body, dict) else listed if isinstance(body, list) else []
+        return [(reference["subject"], reference["version"]) for schema in schemas for reference in schema.get("references", ())]
 
 
 def topic_of(subject: str) -> str:
@@ -234,7 +237,7 @@ def _object(request: Request) -> dict[str, Any]:
 
 def _references(request: Request) -> list[SubjectVersion]:
     try:
-        return [(one.subject, one.version) for one in read_schema(_object(request)).references]
+        return [(reference.subject, reference.version) for reference in read_schema(_object(request)).references]
     except (ValueError, KeyError, TypeError, AttributeError):
         return []  # the registry reads the body with the same function, and refuses it
 

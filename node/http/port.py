@@ -85,7 +85,8 @@ class HttpPort:
 
 async def _first_byte(accepted: socket.socket) -> bytes:
     """Wait for the client's first byte, and return it without removing it from the socket. Raises OSError."""
-    loop, is_readable = asyncio.get_running_loop(), asyncio.Event()
+    loop = asyncio.get_running_loop()
+    is_readable = asyncio.Event()
     loop.add_reader(accepted.fileno(), is_readable.set)
     try:
         await is_readable.wait()

@@ -101,7 +101,7 @@ class SchemaRoutes:
             "GET" if request.method == "HEAD" else request.method,
             request.scope["raw_path"].decode("ascii", "replace").partition("?")[0],
             request.url.query,
-            _takes_all(request.headers),
+            _accepts_unknown_properties(request.headers),
         )
         route, call = find_route(sent.method, sent.path, sent.call)
         if self._is_open is not None and not (self._is_open.is_set() or await wait_at_most(self._is_open, START_TIMEOUT_S)):
@@ -154,7 +154,8 @@ def _described(route: Found, request: Request) -> str:
 
 async def _body(request: HttpRequest) -> bytes:
     """Read the body of an HTTP request. Raises RegistryError if it is too large."""
-    pieces, size = [], 0
+    pieces = []
+    size = 0
     async for piece in request.stream():
         size += len(piece)
         if size > BODY_BYTES_MAX:
@@ -163,7 +164,7 @@ async def _body(request: HttpRequest) -> bytes:
     return b"".join(pieces)
 
 
-def _takes_all(headers: Headers) -> bool:
+def _accepts_unknown_properties(headers: Headers) -> bool:
     """Return whether the client's headers show that it tolerates unknown properties in answers.
 
     Old Java clients do not. They can be recognized because they do not name the types that they accept.
@@ -174,5 +175,7 @@ def _takes_all(headers: Headers) -> bool:
 def _content_type(accept: str) -> str | None:
     """Choose the response's content type from an Accept header. None if the client accepts no type that the registry has."""
     accepted = [part.partition(";")[0].strip().lower() for part in accept.split(",")]
-    found = next((kind for kind in accepted if kind in TYPES), None)
-    return DEFAULT_TYPE if found is None and any(kind in ("", "application/*") or kind[0] == "*" for kind in accepted) else found
+    chosen = next((kind for kind in accepted if kind in TYPES), None)
+    return (
+        DEFAULT_TYPE if chosen is None and any(kind in ("", "application/*") or kind[0] == "*" for kind in accepted) else chosen
+    )

@@ -74,7 +74,7 @@ class Api(Generic[Request]):
 
     def checked_before(self, version: int) -> list[Permission]:
         """Return the permissions that the dispatcher checks, in this version, before it calls the handler."""
-        return [one for one in self.permissions if version in one.versions and not one.by_handler]
+        return [permission for permission in self.permissions if version in permission.versions and not permission.by_handler]
 
 
 AnyApi = Api[Any]

@@ -70,7 +70,7 @@ class Authenticator:
         self._token_secret = config.delegation_token_secret
         self._example: tuple[Map[tuple[str, ScramMechanism], ScramCredential], ScramCredential] = Map(), NO_CREDENTIAL
         self._verified: dict[bytes, ScramCredential] = {}
-        self._turns: WeakValueDictionary[str, asyncio.Lock] = WeakValueDictionary()  # by client address
+        self._locks_by_host: WeakValueDictionary[str, asyncio.Lock] = WeakValueDictionary()  # by client address
 
     def begin(self, session: SaslSession, mechanism: str, *, is_bare: bool) -> None:
         """Start a SASL exchange with `mechanism` in the client's session.
@@ -78,8 +78,8 @@ class Authenticator:
         `is_bare` means that its messages have no Kafka header (SaslHandshake v0). Raises UNSUPPORTED_SASL_MECHANISM.
         """
         if mechanism not in self.mechanisms:
-            known = ", ".join(self.mechanisms)
-            raise ClusterError(ErrorCode.unsupported_sasl_mechanism, f"the mechanism {mechanism!r}; enabled are {known}")
+            enabled = ", ".join(self.mechanisms)
+            raise ClusterError(ErrorCode.unsupported_sasl_mechanism, f"the mechanism {mechanism!r}; enabled are {enabled}")
         session.begin(mechanism, self._exchange(mechanism), is_bare=is_bare)
 
     def _exchange(self, mechanism: str) -> Exchange:
@@ -114,14 +114,16 @@ class Authenticator:
             step = await self._step_with_fresh_keys(client.host, session, message)
             if step.authenticated is None:
                 return Accepted(step.reply, 0)
-            now, wall_ms = self.clock.now(), self.clock.wall_ms()
+            now = self.clock.now()
+            wall_ms = self.clock.wall_ms()
             lifetime_ms = session.complete(step.authenticated, now=now, wall_ms=wall_ms, lifetime_max_ms=self._lifetime_max_ms)
         except AuthenticationFailed as error:
             session.fail(error)
             self.report(client, session.mechanism, session.claimed_user, str(error))
             await sleep(self._failure_delay_s)
             raise
-        client.principal, client.token_id = step.authenticated.principal, step.authenticated.token_id
+        client.principal = step.authenticated.principal
+        client.token_id = step.authenticated.token_id
         self.report(client, session.mechanism, client.principal.name, None)
         return Accepted(step.reply, lifetime_ms)
 
@@ -145,7 +147,8 @@ class Authenticator:
 
     def is_in_force(self, authenticated: Authenticated) -> bool:
         """Return whether the credential or delegation token with which a client authenticated still exists."""
-        access, mechanism = self._image().access, authenticated.mechanism
+        access = self._image().access
+        mechanism = authenticated.mechanism
         if authenticated.token_id is not None:
             return authenticated.token_id in access.tokens
         return mechanism is None or (authenticated.principal.name, mechanism) in access.credentials
@@ -174,8 +177,8 @@ class Authenticator:
         """
         if len(message) > MESSAGE_BYTES_MAX:
             raise AuthenticationFailed(f"a message of {len(message)} bytes; allowed are {MESSAGE_BYTES_MAX}")
-        turn = self._turns.setdefault(host, asyncio.Lock())
-        await turn.acquire()
+        lock = self._locks_by_host.setdefault(host, asyncio.Lock())
+        await lock.acquire()
         work = asyncio.ensure_future(self._worker.run(partial(session.step, message)))
-        work.add_done_callback(lambda _: turn.release())
+        work.add_done_callback(lambda _: lock.release())
         return await shielded(work)  # a client that goes away does not free the thread, nor the lock

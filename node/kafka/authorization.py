@@ -42,10 +42,10 @@ class Permitted:
         """Build the response body that reports the errors for the refused parts of the request `requested`."""
         if self.refused_whole is not None:
             return refusal(self.api_key, self.version, requested, self.refused_whole)
-        first, *others = [refusal_of_items(self.api_key, self.version, part, error) for part, error in self.refused]
-        for other in others:
-            first = joined(first, other)
-        return first
+        body, *more_bodies = [refusal_of_items(self.api_key, self.version, part, error) for part, error in self.refused]
+        for more in more_bodies:
+            body = joined(body, more)
+        return body
 
 
 def joined(body: Any, refusals: Any) -> Any:
@@ -60,42 +60,48 @@ def check(result: Permitted, permissions: Iterable[Permission], services: Basics
     This generator yields before each item of an array, so that the caller can pause. It must be run to its end.
     """
     for permission in permissions:
-        things = getattr(result.message, permission.names[0]) if permission.names else CLUSTER_NAME
-        if isinstance(things, tuple):
-            yield from _divide(result, permission, things, services, client)
-            if things and not getattr(result.message, permission.names[0]):
+        resources = getattr(result.message, permission.names[0]) if permission.names else CLUSTER_NAME
+        if isinstance(resources, tuple):
+            yield from _divide(result, permission, resources, services, client)
+            if resources and not getattr(result.message, permission.names[0]):
                 result.message = None
                 return
-        elif things is not None and (error := _refused(permission, services, client, result.message, things)) is not None:
-            result.message, result.refused_whole = None, error
+        elif resources is not None and (error := _refused(permission, services, client, result.message, resources)) is not None:
+            result.message = None
+            result.refused_whole = error
             return
 
 
 def _divide(
-    result: Permitted, permission: Permission, things: tuple[Any, ...], services: Basics, client: Client
+    result: Permitted, permission: Permission, items: tuple[Any, ...], services: Basics, client: Client
 ) -> Iterator[None]:
     """Split the items of one array of the request into permitted and refused ones, in `result`. Yields before each item."""
-    kept, refused = [], dict[ErrorCode, tuple[ClusterError, list[Any]]]()
-    for thing in things:
+    kept = []
+    refused = dict[ErrorCode, tuple[ClusterError, list[Any]]]()
+    for item in items:
         yield
-        error = _refused(permission, services, client, result.message, thing)
+        error = _refused(permission, services, client, result.message, item)
         if error is None:
-            kept.append(thing)
+            kept.append(item)
         else:
-            refused.setdefault(error.code, (error, []))[1].append(thing)
+            refused.setdefault(error.code, (error, []))[1].append(item)
     if refused:
-        array, message = permission.names[0], result.message
-        result.refused += [(replace(message, **{array: tuple(others)}), error) for error, others in refused.values()]
+        array = permission.names[0]
+        message = result.message
+        result.refused += [
+            (replace(message, **{array: tuple(refused_items)}), error) for error, refused_items in refused.values()
+        ]
         result.message = replace(message, **{array: tuple(kept)})
 
 
-def _refused(permission: Permission, services: Basics, client: Client, message: Any, thing: Any) -> ClusterError | None:
+def _refused(permission: Permission, services: Basics, client: Client, message: Any, item: Any) -> ClusterError | None:
     """Return the authorization error if the client lacks `permission` for one resource of the request; otherwise None."""
-    authorizer, image = services.authorizer, services.image
-    if permission.hides_ids and _has_id(thing):
+    authorizer = services.authorizer
+    image = services.image
+    if permission.hides_ids and _has_id(item):
         return None
-    resource_type = _type_of(permission, message, thing)
-    name = CLUSTER_NAME if resource_type is ResourceType.CLUSTER else _name_of(permission, image, thing)
+    resource_type = _type_of(permission, message, item)
+    name = CLUSTER_NAME if resource_type is ResourceType.CLUSTER else _name_of(permission, image, item)
     if resource_type is None or name is None:
         return None  # the handler knows what is wrong
     if authorizer.allows(client, permission.operation, resource_type, name):
@@ -109,22 +115,22 @@ def _refused(permission: Permission, services: Basics, client: Client, message: 
     return error
 
 
-def _type_of(permission: Permission, message: Any, thing: Any) -> ResourceType | None:
+def _type_of(permission: Permission, message: Any, item: Any) -> ResourceType | None:
     """Return the type of the resource to check. None if the request names a type that the permission does not cover."""
     choice = permission.resource_type
     if not isinstance(choice, Choice):
         return choice
-    return choice.types.get(getattr(thing if hasattr(type(thing), choice.field) else message, choice.field))
+    return choice.types.get(getattr(item if hasattr(type(item), choice.field) else message, choice.field))
 
 
-def _has_id(thing: Any) -> bool:
+def _has_id(item: Any) -> bool:
     """Return whether an item of a request identifies its topic by id."""
     # Test the class: an instance would build an error message for the missing field.
-    return hasattr(type(thing), "topic_id") and thing.topic_id != NO_TOPIC_ID
+    return hasattr(type(item), "topic_id") and item.topic_id != NO_TOPIC_ID
 
 
-def _name_of(permission: Permission, image: Image, thing: Any) -> str | None:
+def _name_of(permission: Permission, image: Image, item: Any) -> str | None:
     """Return the name of the resource that an item of a request refers to. None for an unknown topic id."""
-    if isinstance(thing, str):
-        return thing
-    return image.topic_names.get(thing.topic_id) if _has_id(thing) else getattr(thing, permission.names[1])
+    if isinstance(item, str):
+        return item
+    return image.topic_names.get(item.topic_id) if _has_id(item) else getattr(item, permission.names[1])

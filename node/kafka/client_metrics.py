@@ -46,10 +46,10 @@ class ClientMetrics:
         if self.forward is None or not wanted.metrics:
             return ErrorCode.none
         instance = UUID(push.client["client_instance_id"])
-        last = self._pushed_at.pop(instance, float("-inf"))
+        last_push_at = self._pushed_at.pop(instance, float("-inf"))
         if not terminating:
-            is_early = now - last < EARLY_SHARE * wanted.interval_ms / 1000
-            self._pushed_at[instance] = last if is_early else now
+            is_early = now - last_push_at < EARLY_SHARE * wanted.interval_ms / 1000
+            self._pushed_at[instance] = last_push_at if is_early else now
             if len(self._pushed_at) > INSTANCES_MAX:
                 self._pushed_at.popitem(last=False)
             if is_early:

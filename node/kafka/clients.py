@@ -76,7 +76,9 @@ class Clients:
         self.starts = Starts(now)
         self._wait_of_connection = wait_of_connection
         self.limits = ConnectionLimits(lambda name: broker_value(image(), name, config.broker_defaults, config.node_id))
-        self._image, self._super_users, self._of_users = image, config.access_policy.super_users, UserConnections()
+        self._image = image
+        self._super_users = config.access_policy.super_users
+        self._of_users = UserConnections()
         self.connections: dict[Connection, None] = {}  # no set: its order would differ from run to run
         self.requests: Budget[Connection] = Budget(config.request_bytes_total_max)
         self.answers: Budget[Connection] = Budget(config.response_bytes_total_max)
@@ -112,7 +114,8 @@ class Clients:
         """
         if connection not in self.connections or str(connection.client.principal) in self._super_users:
             return
-        if (refusal := self._of_users.enter(connection.client, tenants_of(self._image()))) is not None:
+        refusal = self._of_users.enter(connection.client, tenants_of(self._image()))
+        if refusal is not None:
             self.connections_refused += 1
             connection.refuse(refusal)
 
@@ -185,9 +188,11 @@ class Clients:
         """Log why a connection was closed: each reason once per round and client, up to a number of lines."""
         now = asyncio.get_running_loop().time()
         if now >= self._refusal_round_ends:
-            self._refusals_logged, self._refusal_round_ends = set(), now + REFUSAL_ROUND_S
+            self._refusals_logged = set()
+            self._refusal_round_ends = now + REFUSAL_ROUND_S
         self.refused += 1
-        refusal, logged = (client, str(reason)), self._refusals_logged
+        refusal = (client, str(reason))
+        logged = self._refusals_logged
         if refusal in logged or len(logged) >= LOGGED_REFUSALS_MAX:
             return
         if sum(address == client for address, _ in logged) < LOGGED_PER_CLIENT_MAX:

@@ -62,7 +62,9 @@ class Slot:
     def __init__(self, api_key: int, received: float, dispatched: float, returned: float) -> None:
         """Record when the request was received, when its handler was called, and when the handler returned."""
         self.api_key = api_key
-        self.received, self.dispatched, self.returned = received, dispatched, returned
+        self.received = received
+        self.dispatched = dispatched
+        self.returned = returned
         self.answered = returned  # when the response became ready
         self.response: Response | None = None  # None until it is ready
         self.started = False  # the task that awaits the response has begun to run
@@ -89,7 +91,8 @@ class KafkaConnection(asyncio.Protocol):
         self._reader = FrameReader(config.request_bytes_max)
         self._pipelined_max = config.pipelined_requests_max
         self._dispatcher = dispatcher
-        self._now, self._times = clients.now, clients.times
+        self._now = clients.now
+        self._times = clients.times
         self._frames: deque[tuple[int, memoryview, float]] = deque()  # API key, frame, and when it was received
         self._queued_bytes = 0  # of _frames
         self._accounted_bytes = 0  # of requests, at the last check
@@ -110,7 +113,7 @@ class KafkaConnection(asyncio.Protocol):
         self._loop = asyncio.get_running_loop()
         self.received_at = self._loop.time()
         self.client = Client("?", listener.name)
-        self._must_authenticate: asyncio.TimerHandle | None = None  # the deadline, until the client has authenticated
+        self._authentication_timer: asyncio.TimerHandle | None = None  # the deadline, until the client has authenticated
         if listener.protocol.uses_sasl:
             self._expect_authentication()
 
@@ -131,9 +134,10 @@ class KafkaConnection(asyncio.Protocol):
 
     def connection_lost(self, error: Exception | None) -> None:
         self._clients.leave(self)
-        self._transport, self._gone = None, True
-        if self._must_authenticate is not None:
-            self._must_authenticate.cancel()
+        self._transport = None
+        self._gone = True
+        if self._authentication_timer is not None:
+            self._authentication_timer.cancel()
         self._drop_all()
         for slot, task in self._tasks.items():
             if slot.started:
@@ -181,10 +185,10 @@ class KafkaConnection(asyncio.Protocol):
 
     def _account_requests(self, *, progress: bool) -> None:
         """Report the bytes of this connection's unhandled requests to the node's budget, and enforce the budget."""
-        held = self._reader.unfinished_bytes + self._queued_bytes + self._alone_bytes
-        if (held or self._accounted_bytes) and not self._gone:
-            self._accounted_bytes = held
-            self._clients.requests.hold(self, held, progress=progress)
+        request_bytes = self._reader.unfinished_bytes + self._queued_bytes + self._alone_bytes
+        if (request_bytes or self._accounted_bytes) and not self._gone:
+            self._accounted_bytes = request_bytes
+            self._clients.requests.hold(self, request_bytes, progress=progress)
             self._clients.check_bounds()
 
     def _pump(self) -> None:
@@ -194,11 +198,13 @@ class KafkaConnection(asyncio.Protocol):
             return
         if not self._frames and self._reading and not self._accounted_bytes and not self.client.throttled_until:
             return  # as after most responses: nothing to start, to release or to pause
-        started, most, turn_ends = 0, REQUESTS_PER_TURN, self._now() + UNDISTURBED_S
+        started = 0
+        starts_max = REQUESTS_PER_TURN
+        turn_ends = self._now() + UNDISTURBED_S
         if self.client.in_burst_until and self._loop.time() < self.client.in_burst_until:
-            most = REQUESTS_IN_BURST
-        while self._frames and self._may_start() and started < most:
-            if self._frames[0][0] not in self._quick_apis and not self._clients.starts.take(self._pump_on):
+            starts_max = REQUESTS_IN_BURST
+        while self._frames and self._may_start() and started < starts_max:
+            if self._frames[0][0] not in self._quick_apis and not self._clients.starts.take(self._run_scheduled_pump):
                 self._pump_is_due = True
                 break
             self._start_next()
@@ -207,7 +213,7 @@ class KafkaConnection(asyncio.Protocol):
                 break
         if self._frames and not self._pump_is_due and self._may_start():
             self._pump_is_due = True
-            self._loop.call_soon(self._pump_on)
+            self._loop.call_soon(self._run_scheduled_pump)
         if not self._gone:
             self._account_requests(progress=started > 0)
             self._read_if_room()
@@ -221,7 +227,7 @@ class KafkaConnection(asyncio.Protocol):
             self.client.throttled_until = 0.0
         self._pump()
 
-    def _pump_on(self) -> None:
+    def _run_scheduled_pump(self) -> None:
         self._pump_is_due = False
         self._pump()
 
@@ -247,7 +253,8 @@ class KafkaConnection(asyncio.Protocol):
 
     def _start(self, api_key: int, frame: memoryview, received: float) -> None:
         """Dispatch a request and give it a slot. If its response is not ready at once, a task awaits it."""
-        dispatched, self.client.received_at = self._now(), received
+        dispatched = self._now()
+        self.client.received_at = received
         result = self._dispatcher.dispatch(frame, self.client)
         slot = Slot(api_key, received, dispatched, self._now())
         (self._quick_apis.add if slot.returned - dispatched < QUICK_S else self._quick_apis.discard)(api_key)
@@ -270,7 +277,7 @@ class KafkaConnection(asyncio.Protocol):
             slot.answered = self._now()
             self._answer(slot, response)
             if self.client.sasl is not None:
-                self._heed_authentication(self.client.sasl)
+                self._on_authentication_step(self.client.sasl)
             self._pump()
         except (BadRequest, DecodeError, Overdrawn) as error:
             self.refuse(error)
@@ -287,21 +294,22 @@ class KafkaConnection(asyncio.Protocol):
     def _expect_authentication(self) -> None:
         """Begin a SASL session, and limit the client's request size, pipelining and time until it has authenticated."""
         self.client.sasl = SaslSession()
-        self._reader.max_bytes, self._pipelined_max = MESSAGE_BYTES_MAX, 1
+        self._reader.max_bytes = MESSAGE_BYTES_MAX
+        self._pipelined_max = 1
         timeout_ms = self._config.authentication_timeout_ms
         reason = f"it has not authenticated within {timeout_ms} ms"
-        self._must_authenticate = self._loop.call_later(timeout_ms / 1000, self.refuse, reason)
+        self._authentication_timer = self._loop.call_later(timeout_ms / 1000, self.refuse, reason)
 
-    def _heed_authentication(self, session: SaslSession) -> None:
+    def _on_authentication_step(self, session: SaslSession) -> None:
         """Close the connection if authentication has failed, or lift the initial limits if it has succeeded."""
         if session.failure:
             self._clients.log_refusal(self.client.host, session.failure)
             self._drop_all()
             # Clients that see the end of the connection at once may overlook the reply before it, and try again without end.
             self._loop.call_later(0 if session.is_bare else FAREWELL_S, self.close)
-        elif session.authenticated is not None and self._must_authenticate is not None:
-            self._must_authenticate.cancel()
-            self._must_authenticate = None
+        elif session.authenticated is not None and self._authentication_timer is not None:
+            self._authentication_timer.cancel()
+            self._authentication_timer = None
             self._reader.max_bytes = self._config.request_bytes_max
             self._pipelined_max = self._config.pipelined_requests_max
             self._clients.on_identified(self)
@@ -320,9 +328,9 @@ class KafkaConnection(asyncio.Protocol):
             self._send_ready()
         elif not self._send_is_due:  # one commit often ends several requests, and each write wakes the client
             self._send_is_due = True
-            self._loop.call_soon(self._send_on)
+            self._loop.call_soon(self._run_scheduled_send)
 
-    def _send_on(self) -> None:
+    def _run_scheduled_send(self) -> None:
         self._send_is_due = False
         self._send_ready()
         self._pump()
@@ -337,7 +345,8 @@ class KafkaConnection(asyncio.Protocol):
             else:
                 self._write_next(self._transport)
         if not self._slots and not self._pieces:
-            self.client.is_alone, self._alone_bytes = False, 0
+            self.client.is_alone = False
+            self._alone_bytes = 0
         self.account_answers()
         if self._unsent_bytes:
             self._clients.check_bounds()
@@ -374,9 +383,9 @@ class KafkaConnection(asyncio.Protocol):
     def _read_if_room(self) -> None:
         """Pause reading from the socket while the request queue is full or the client is throttled; otherwise resume it."""
         has_room = len(self._frames) < self._pipelined_max and self._queued_bytes < QUEUED_BYTES_MAX
-        self._keep_reading(has_room and not self.client.throttled_until)
+        self._set_reading(has_room and not self.client.throttled_until)
 
-    def _keep_reading(self, wanted: bool) -> None:
+    def _set_reading(self, wanted: bool) -> None:
         """Resume or pause reading from the socket."""
         if self._transport is None or wanted is self._reading or self._transport.is_closing():
             return
@@ -398,7 +407,7 @@ class KafkaConnection(asyncio.Protocol):
 
     def refuse_after(self, delay_s: float, reason: object) -> None:
         """Stop reading from the client, and close the connection after `delay_s`."""
-        self._keep_reading(False)
+        self._set_reading(False)
         self._pause = self._loop.call_later(delay_s, self.refuse, reason)
 
     def _drop_all(self) -> None:

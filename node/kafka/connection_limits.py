@@ -23,15 +23,15 @@ class ConnectionLimits:
     def enter(self, address: str) -> str | None:
         """Count a new connection, and return the reason to refuse it, or None. A refused connection must `leave`, too."""
         self._by_address[address] += 1
-        most = int(self._setting(MAX_CONNECTIONS))
-        if self._by_address.total() > most:
-            return f"{most} connections are open already, as many as {MAX_CONNECTIONS} allows"
-        overrides = _parsed(self._setting(MAX_CONNECTIONS_OVERRIDES))
-        own = overrides.get(address)
-        most = int(self._setting(MAX_CONNECTIONS_PER_IP)) if own is None else own
-        if self._by_address[address] > most:
-            name = MAX_CONNECTIONS_PER_IP if own is None else MAX_CONNECTIONS_OVERRIDES
-            return f"{most} connections of {address} are open already, as many as {name} allows"
+        limit = int(self._setting(MAX_CONNECTIONS))
+        if self._by_address.total() > limit:
+            return f"{limit} connections are open already, as many as {MAX_CONNECTIONS} allows"
+        overrides = _parse_overrides(self._setting(MAX_CONNECTIONS_OVERRIDES))
+        override = overrides.get(address)
+        limit = int(self._setting(MAX_CONNECTIONS_PER_IP)) if override is None else override
+        if self._by_address[address] > limit:
+            name = MAX_CONNECTIONS_PER_IP if override is None else MAX_CONNECTIONS_OVERRIDES
+            return f"{limit} connections of {address} are open already, as many as {name} allows"
         return None
 
     def leave(self, address: str) -> None:
@@ -53,10 +53,11 @@ class UserConnections:
     def enter(self, client: Client, tenants: Tenants) -> str | None:
         """Count the client's connection for its user and return None, or return a reason to refuse it if its tenant is full."""
         user = client.principal.name
-        if (tenant := tenants.by_user.get(user)) is not None and (most := tenant.numbers.get(CONNECTIONS_MAX)) is not None:
-            count = sum(self._counts[one] for one in tenant.users)
-            if count >= most:
-                return f"tenant {tenant.name!r} has {count} connections; {CONNECTIONS_MAX} is {most}"
+        tenant = tenants.by_user.get(user)
+        if tenant is not None and (limit := tenant.numbers.get(CONNECTIONS_MAX)) is not None:
+            count = sum(self._counts[member] for member in tenant.users)
+            if count >= limit:
+                return f"tenant {tenant.name!r} has {count} connections; {CONNECTIONS_MAX} is {limit}"
         self._users[client] = user
         self._counts[user] += 1
         return None
@@ -69,7 +70,7 @@ class UserConnections:
 
 
 @lru_cache(maxsize=4)
-def _parsed(overrides: str) -> dict[str, int]:
+def _parse_overrides(overrides: str) -> dict[str, int]:
     """Parse comma-separated `address:count` pairs into limits by address. An IPv6 address contains colons, too."""
     pairs = (pair.strip().rpartition(":") for pair in overrides.split(",") if pair.strip())
     return {address: int(count) for address, _, count in pairs}

@@ -123,7 +123,7 @@ class Dispatcher:
 
         An API without `parts` gets the whole request.
         """
-        parts = next((one for one in api.parts if getattr(call.message, one.requested[0])), None)
+        parts = next((candidate for candidate in api.parts if getattr(call.message, candidate.requested[0])), None)
         if parts is None:
             return await self._handle(api, call)
         body = None

@@ -198,20 +198,20 @@ class FetchSessions:
         As in Kafka, the session that has been idle for longest goes first, then the smallest old one.
         """
         while len(self._sessions) >= self._sessions_max or self.partition_count + size > self._partitions_max:
-            leaving = self._stale(now) or self._smaller(size, now)
-            if leaving is None:
+            evicted = self._idle_session(now) or self._smaller_old_session(size, now)
+            if evicted is None:
                 return False
-            self._remove(leaving)
+            self._remove(evicted)
         return True
 
-    def _stale(self, now: float) -> FetchSession | None:
+    def _idle_session(self, now: float) -> FetchSession | None:
         """Return the least recently used session if it has been idle for more than EVICTION_S."""
-        longest_at_rest = next(iter(self._sessions.values()), None)
-        if longest_at_rest is not None and now - longest_at_rest.used_at > EVICTION_S:
-            return longest_at_rest
+        least_recent = next(iter(self._sessions.values()), None)
+        if least_recent is not None and now - least_recent.used_at > EVICTION_S:
+            return least_recent
         return None
 
-    def _smaller(self, size: int, now: float) -> FetchSession | None:
+    def _smaller_old_session(self, size: int, now: float) -> FetchSession | None:
         """Return the smallest session older than EVICTION_S, if it has at most `size` partitions."""
         old = [session for session in self._sessions.values() if now - session.created_at > EVICTION_S]
         smallest = min(old, key=len, default=None)
@@ -237,4 +237,4 @@ def wanted_in(topics: Iterable[FetchTopic]) -> list[WantedPartition]:
     items = [WantedPartition(topic.name, topic.topic_id, wanted) for topic in topics for wanted in topic.partitions]
     if len(items) == 1:
         return items
-    return list({one.key: one for one in items}.values())
+    return list({item.key: item for item in items}.values())

@@ -83,14 +83,14 @@ class LargeRequests:
             self._leave(size)  # it was admitted already
         elif (size, waiting) in self._waiting:
             self._waiting.remove((size, waiting))
-            self._let_in()
+            self._admit_waiting()
 
     def _leave(self, size: int) -> None:
         """Release the bytes of a request, and admit waiting requests."""
         self._bytes -= size
-        self._let_in()
+        self._admit_waiting()
 
-    def _let_in(self) -> None:
+    def _admit_waiting(self) -> None:
         """Admit waiting requests, in order, while they fit."""
         while self._waiting and self._has_room(self._waiting[0][0]):
             size, waiting = self._waiting.popleft()
@@ -147,7 +147,9 @@ class InTurns(Generic[T]):
     """
 
     def __init__(self, items: Iterable[T], turns: "Turns", part_items: int) -> None:
-        self._items, self._turns, self._part_items = iter(items), turns, part_items
+        self._items = iter(items)
+        self._turns = turns
+        self._part_items = part_items
         self._begin_part()
 
     def __aiter__(self) -> "InTurns[T]":
@@ -155,15 +157,15 @@ class InTurns(Generic[T]):
 
     async def __anext__(self) -> T:
         for item in self._items:
-            if not self._left or self._turns.now() >= self._part_ends:
+            if not self._items_left or self._turns.now() >= self._part_ends:
                 await self._turns.next()
                 self._begin_part()
-            self._left -= 1
+            self._items_left -= 1
             return item
         raise StopAsyncIteration
 
     def _begin_part(self) -> None:
-        self._left, self._part_ends = self._part_items, self._turns.now() + PART_S
+        self._items_left, self._part_ends = self._part_items, self._turns.now() + PART_S
 
 
 class Turns:
@@ -190,10 +192,10 @@ class Turns:
             return
         turn: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         self._waiting.append(turn)
-        self._plan()
+        self._schedule_turn()
         await turn
 
-    def _plan(self) -> None:
+    def _schedule_turn(self) -> None:
         """Schedule the next turn after a pause, unless it is scheduled already."""
         if not self._is_due:
             self._is_due = True
@@ -205,11 +207,12 @@ class Turns:
         while self._waiting:
             turn = self._waiting.popleft()
             if not turn.done():  # its client may have gone
-                self._ends_at, self._parts = self.now() + TURN_S, PARTS_MAX
+                self._ends_at = self.now() + TURN_S
+                self._parts = PARTS_MAX
                 turn.set_result(None)
                 break
         if self._waiting:
-            asyncio.get_running_loop().call_soon(self._plan)  # the pause begins after this turn
+            asyncio.get_running_loop().call_soon(self._schedule_turn)  # the pause begins after this turn
 
 
 class Starts:

@@ -28,7 +28,8 @@ class LastFetch(WatchedPartitions):
 
     def __init__(self, version: int, terms: Hashable, watches: ReadWaits) -> None:
         super().__init__(watches)
-        self.version, self.terms = version, terms
+        self.version = version
+        self.terms = terms
         self._order: list[bytes] = []  # the runs of the last request
         self._runs: dict[bytes, dict[PackedPartition, WantedPartition]] = {}
         self._answers: dict[TopicKey, dict[int, bytes]] = {}  # of idle partitions
@@ -48,7 +49,8 @@ class LastFetch(WatchedPartitions):
         """Compare a request's partitions with those of the previous request: add new ones, update changed ones, and drop the
         rest.
         """
-        runs, self._order = self._runs, topics.runs
+        runs = self._runs
+        self._order = topics.runs
         before: dict[PackedPartition, WantedPartition] = {}
         for run in list(filterfalse(set(topics.runs).__contains__, runs)):
             before |= runs.pop(run)

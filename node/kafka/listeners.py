@@ -68,16 +68,16 @@ class KafkaListeners:
 
     def _start_tls(self, listener: ListenerConfig, tls: Renewed[SSLContext], make: Callable[[], KafkaConnection]) -> int:
         """Open a TLS port on each address of the listener's host, and return the port number."""
-        number = listener.listen.port
+        port_number = listener.listen.port
         for host in addresses_of(listener.listen.host):
-            bound = listening_socket("kafka_listen", Address(host, number))
+            bound = listening_socket("kafka_listen", Address(host, port_number))
             bound.listen(BACKLOG)
             bound.setblocking(False)
             report = self._authenticator.report
             port = TlsPort(bound, tls, self._config.principal_rules, self._clients, self._tasks, make, report)
             self._tls_ports.append(port)
-            number = bound.getsockname()[1]
-        return number
+            port_number = bound.getsockname()[1]
+        return port_number
 
     def connection(self, listener: ListenerConfig) -> KafkaConnection:
         """Create the asyncio protocol for a new client of `listener`."""

@@ -44,23 +44,25 @@ def refusal(api_key: int, version: int, requested: Struct, error: ClusterError) 
     """Build a response body that refuses the whole request: with a top-level error code if the API has one, else item by item."""
     schema = message_schema(api_key, version, Direction.RESPONSE)
     if any(field.name in CODES for field in schema.fields):
-        return {field.name: error.code if field.name in CODES else error.message for field in schema.fields if _is_said(field)}
-    return _refused(schema, requested, error)
+        return {
+            field.name: error.code if field.name in CODES else error.message for field in schema.fields if _is_error_field(field)
+        }
+    return _refused_struct(schema, requested, error)
 
 
 def refusal_of_items(api_key: int, version: int, requested: Struct, error: ClusterError) -> dict[str, Any]:
     """Build a response body that refuses each item of the request separately, and has no top-level error code."""
     schema = message_schema(api_key, version, Direction.RESPONSE)
     arrays = tuple(field for field in schema.fields if field.is_array and field.items is not None)
-    return _refused(schema._replace(fields=arrays), requested, error)
+    return _refused_struct(schema._replace(fields=arrays), requested, error)
 
 
-def _is_said(field: FieldSchema) -> bool:
+def _is_error_field(field: FieldSchema) -> bool:
     """Return whether a field of a response holds an error code or an error message."""
     return field.name in CODES or field.name == MESSAGE
 
 
-def _refused(schema: StructSchema, requested: Any, error: ClusterError) -> dict[str, Any]:
+def _refused_struct(schema: StructSchema, requested: Any, error: ClusterError) -> dict[str, Any]:
     """Build one struct of an error response: the error, the fields that identify the requested item, and its refused subitems.
 
     The requested item is a struct, a string, a number or an id.
@@ -69,14 +71,14 @@ def _refused(schema: StructSchema, requested: Any, error: ClusterError) -> dict[
     arrays = [field for field in schema.fields if field.is_array and field.items is not None]
     body: dict[str, Any] = {}
     for field in schema.fields:
-        if _is_said(field):
+        if _is_error_field(field):
             body[field.name] = error.code if field.name in CODES else error.message
         elif field in arrays:
             if has_code and field.name != NAMING:  # an item with an error has no others inside
                 continue
             assert field.items is not None
-            things = _named(requested, field.name, is_only=len(arrays) == 1)
-            items = [_refused(field.items, thing, error) for thing in things]
+            requested_items = _requested_items(requested, field.name, is_only=len(arrays) == 1)
+            items = [_refused_struct(field.items, requested_item, error) for requested_item in requested_items]
             body[field.name] = list({item[USER]: item for item in items}.values()) if items and USER in items[0] else items
         elif field.name == USER:
             body[USER] = requested.name
@@ -87,7 +89,7 @@ def _refused(schema: StructSchema, requested: Any, error: ClusterError) -> dict[
     return body
 
 
-def _named(requested: Any, name: str, *, is_only: bool) -> Sequence[Any]:
+def _requested_items(requested: Any, name: str, *, is_only: bool) -> Sequence[Any]:
     """Return the items of the request that correspond to the response's array `name`.
 
     These are the items of the array with the same name. Failing that, if the response has only this array, those of all arrays.

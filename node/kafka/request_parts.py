@@ -44,16 +44,20 @@ def cut(message: Any, path: tuple[str, ...], items: int = PART_ITEMS) -> Iterato
         yield Part(message, size=1, depth=0)
         return
     chosen: list[Any] = []
-    size, depth, depth_of_next = 0, 0, 0
-    for thing in getattr(message, path[0]):
-        for part in cut(thing, path[1:], items):
+    size = 0
+    depth = 0
+    depth_of_next = 0
+    for item in getattr(message, path[0]):
+        for part in cut(item, path[1:], items):
             if not chosen:
                 depth = depth_of_next and 1 + part.depth
             chosen.append(part.message)
             size += part.size
             if size >= items:
                 yield Part(dataclasses.replace(message, **{path[0]: tuple(chosen)}), size, depth)
-                chosen, size, depth_of_next = [], 0, 1
+                chosen = []
+                size = 0
+                depth_of_next = 1
     if chosen:
         yield Part(dataclasses.replace(message, **{path[0]: tuple(chosen)}), size, depth)
 
@@ -67,10 +71,11 @@ def join(body: dict[str, Any], more: dict[str, Any], path: tuple[str, ...], dept
         return body
     if more.get("error_code"):
         return more
-    answers, others = body.get(path[0]), list(more.get(path[0]) or ())
+    answers = body.get(path[0])
+    more_answers = list(more.get(path[0]) or ())
     if not isinstance(answers, list):
         answers = body[path[0]] = list(answers or ())
-    if depth > 1 and answers and others:
-        answers[-1] = join(answers[-1], others.pop(0), path[1:], depth - 1)
-    answers += others
+    if depth > 1 and answers and more_answers:
+        answers[-1] = join(answers[-1], more_answers.pop(0), path[1:], depth - 1)
+    answers += more_answers
     return body

@@ -92,12 +92,14 @@ class Throttling:
 
         A rate keeps its remaining reserve unless its limit changes. An operator can thus end a long wait by changing the limit.
         """
-        held, self.of_tenants, self._of_users = self.of_tenants, {}, {}
+        previous_rates = self.of_tenants
+        self.of_tenants = {}
+        self._of_users = {}
         for name, tenant in tenants_of(image).by_name.items():
             rates = {}
             for quota in RATES:
                 reserve = Reserve(BURST_OF_MUTATIONS_S if quota == CONTROLLER_MUTATION_RATE else BURST_S)
-                rates[quota] = self.of_tenants[name, quota] = held.get((name, quota)) or TenantRate(reserve)
+                rates[quota] = self.of_tenants[name, quota] = previous_rates.get((name, quota)) or TenantRate(reserve)
                 if rates[quota].limit != (limit := tenant.numbers.get(quota)):
                     rates[quota].limit, rates[quota].reserve = limit, reserve
             self._of_users |= dict.fromkeys(tenant.users, rates)
@@ -107,7 +109,9 @@ class Throttling:
 
         A client that has used more than a small part of its reserve may go on, but other clients have precedence.
         """
-        wait_s, now, client = self._use(quota, call, amount, wait_max_s), asyncio.get_running_loop().time(), call.client
+        wait_s = self._use(quota, call, amount, wait_max_s)
+        now = asyncio.get_running_loop().time()
+        client = call.client
         if wait_s > 0:
             self.throttled_s[quota] += wait_s
             client.throttled_until = max(client.throttled_until, now + wait_s)
@@ -183,7 +187,8 @@ class Throttling:
         if not self.is_on:
             return most
         limit = self._usage.limit(CONSUMER_BYTE_RATE, call.client.principal.name, call.client_id or "")
-        if (rates := self._of_users.get(call.client.principal.name)) and (shared := rates[CONSUMER_BYTE_RATE].limit):
+        rates = self._of_users.get(call.client.principal.name)
+        if rates and (shared := rates[CONSUMER_BYTE_RATE].limit):
             most = min(most, int(shared * BURST_S))
         return most if limit is None else min(most, max(1, int(limit.value * BURST_S)))
 

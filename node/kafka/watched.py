@@ -95,10 +95,11 @@ class WatchedPartitions:
 
     def _put(self, item: WantedPartition) -> WantedPartition:
         """Add a partition or update its existing entry, mark it to be read, and return the entry."""
-        known = self._partitions.setdefault(item.key, item)
-        known.owner, known.wanted = self, item.wanted
-        self._changed[known] = None
-        return known
+        entry = self._partitions.setdefault(item.key, item)
+        entry.owner = self
+        entry.wanted = item.wanted
+        self._changed[entry] = None
+        return entry
 
     def _forget(self, key: Key) -> None:
         item = self._partitions.pop(key, None)

@@ -45,14 +45,16 @@ class Certificates:
 
     def __init__(self, config: NodeConfig) -> None:
         """Load and check all configured certificates. Raises ConfigError if a file cannot be used."""
-        self.of_listeners = {one.name: context_of_listener(config, one) for one in config.listeners if one.protocol.uses_tls}
+        self.of_listeners = {
+            listener.name: context_of_listener(config, listener) for listener in config.listeners if listener.protocol.uses_tls
+        }
         self._config = config
         # HTTP only requests a certificate: health checks have none, and other clients have a password or a token.
-        has_client_certificates = any(config.client_auth(one) is not ssl.CERT_NONE for one in config.listeners)
+        has_client_certificates = any(config.client_auth(listener) is not ssl.CERT_NONE for listener in config.listeners)
         client_auth = ssl.CERT_OPTIONAL if has_client_certificates else ssl.CERT_NONE
         self.of_http = renewed_context(config, "TLS of HTTP", client_auth) if config.http_tls or self.of_listeners else None
         self.of_node = _between_nodes(config) if config.certs_dir else None  # by which the other nodes know it
-        self._hosts = {one.name: one.advertised.host for one in config.listeners if one.protocol.uses_tls}
+        self._hosts = {listener.name: listener.advertised.host for listener in config.listeners if listener.protocol.uses_tls}
         self._logged = frozenset[str]()
         self._chain = _chain_for_clients(config)  # the one in use
         self._log_peer_fault()
@@ -61,7 +63,7 @@ class Certificates:
     @property
     def all(self) -> list[Renewed[Any]]:
         """The reloadable TLS contexts and credentials of the Kafka listeners, the HTTP port and the node itself."""
-        return [*self.of_listeners.values(), *(one for one in (self.of_http, self.of_node) if one is not None)]
+        return [*self.of_listeners.values(), *(renewable for renewable in (self.of_http, self.of_node) if renewable is not None)]
 
     def refresh(self) -> None:
         """Read files that have changed. Refused files are tried again each time, because a certificate can become valid."""
@@ -70,14 +72,15 @@ class Certificates:
             self.of_node.refresh(lambda new: self._check_for_nodes(new, before=before))
             if self.of_node.value is not before:
                 self._log_peer_fault()
-        for one in self.all:
-            if one is not self.of_node:
-                one.refresh(lambda _: self._accept_for_clients())
+        for renewable in self.all:
+            if renewable is not self.of_node:
+                renewable.refresh(lambda _: self._accept_for_clients())
         self._log_problems()
 
     def _check_for_nodes(self, new: PeerCredentials, *, before: PeerCredentials) -> None:
         """Raise ConfigError if other nodes would refuse the new credentials, unless they would refuse the previous ones, too."""
-        if (fault := _peer_fault(self._config, new)) and not _peer_fault(self._config, before):
+        fault = _peer_fault(self._config, new)
+        if fault and not _peer_fault(self._config, before):
             raise ConfigError(fault)
 
     def _accept_for_clients(self) -> None:
@@ -85,7 +88,9 @@ class Certificates:
 
         Raises ConfigError if it has a fault that the old one lacks.
         """
-        file, chain, hosts = self._config.tls_certificate_file, _chain_for_clients(self._config), self._hosts.values()
+        file = self._config.tls_certificate_file
+        chain = _chain_for_clients(self._config)
+        hosts = self._hosts.values()
         if chain and self._chain and chain != self._chain:
             if faults := _client_faults(chain[0], hosts) - _client_faults(self._chain[0], hosts):
                 raise ConfigError(_refusal_by_clients(file, faults))
@@ -126,15 +131,15 @@ class Certificates:
 
         A refused renewal is included because the expiries are read from the files, not from the certificates in use.
         """
-        refusal = REFUSED if any(one.has_refused_files for one in self.all) else None
+        refusal = REFUSED if any(renewable.has_refused_files for renewable in self.all) else None
         return "; ".join(filter(None, (refusal, self._expiry_warning()))) or None
 
     def _expiry_warning(self) -> str | None:
         """Return a text that names all certificates that expire soon, or None. An old CA in a bundle thus hides no other one."""
         now = time.time()
         texts = [
-            f"the certificate for {use} {'expires' if at > now else 'expired'} on {datetime.fromtimestamp(at, UTC):%Y-%m-%d}"
-            for at, use in sorted((at, use) for use, at in self.expiries().items() if at - now < WARNING_S)
+            f"the certificate for {use} {'expires' if end > now else 'expired'} on {datetime.fromtimestamp(end, UTC):%Y-%m-%d}"
+            for end, use in sorted((end, use) for use, end in self.expiries().items() if end - now < WARNING_S)
         ]
         return "; ".join(texts) or None
 
@@ -152,11 +157,11 @@ def check_existing_certificates(config: NodeConfig) -> None:
     """
     if config.certs_dir and _peer_file(config).exists() and (fault := _peer_fault(config, _between_nodes(config).value)):
         raise ConfigError(fault)
-    listeners = [one for one in config.listeners if one.protocol.uses_tls]
+    listeners = [listener for listener in config.listeners if listener.protocol.uses_tls]
     if listeners and Path(config.tls_certificate_file).exists():
         renewed_context(config, "TLS for clients")
         chain = _chain_for_clients(config)
-        if chain and (faults := _client_faults(chain[0], (one.advertised.host for one in listeners))):
+        if chain and (faults := _client_faults(chain[0], (listener.advertised.host for listener in listeners))):
             raise ConfigError(_refusal_by_clients(config.tls_certificate_file, faults))
 
 
@@ -183,7 +188,8 @@ def _client_faults(certificate: "x509.Certificate", hosts: Iterable[str]) -> set
     """Return the reasons why clients would refuse a certificate even if they trust its CA."""
     from cryptography import x509
 
-    faults, now = set[str](), datetime.now(UTC)
+    faults = set[str]()
+    now = datetime.now(UTC)
     if now > certificate.not_valid_after_utc:
         faults.add("it has expired")
     if now < certificate.not_valid_before_utc:
@@ -203,7 +209,7 @@ def _refusal_by_clients(file: str, faults: Iterable[str]) -> str:
 def certificate_files(config: NodeConfig) -> dict[str, str]:
     """Return the paths of the node's certificates, and of the CAs that it trusts, by their use."""
     files = {}
-    if config.http_tls or any(one.protocol.uses_tls for one in config.listeners):
+    if config.http_tls or any(listener.protocol.uses_tls for listener in config.listeners):
         files["clients"] = config.tls_certificate_file
         if config.tls_ca_file:
             files[f"clients {TRUSTED}"] = config.tls_ca_file
@@ -215,15 +221,15 @@ def certificate_files(config: NodeConfig) -> dict[str, str]:
 
 def read_expiries(files: Mapping[str, str]) -> dict[str, float]:
     """Read certificate files, and return the Unix time of the first expiry for each use. Unreadable files are skipped."""
-    found = {}
+    expiries = {}
     for use, file in files.items():
         with suppress(OSError, ValueError):
             authorities = _read(file)
             if not use.endswith(TRUSTED):
-                found[use] = authorities.pop(0).not_valid_after_utc.timestamp()
+                expiries[use] = authorities.pop(0).not_valid_after_utc.timestamp()
             if authorities:
-                found[use if use.endswith(TRUSTED) else f"{use} {INTERMEDIATE}"] = _first_expiry(authorities)
-    return found
+                expiries[use if use.endswith(TRUSTED) else f"{use} {INTERMEDIATE}"] = _first_expiry(authorities)
+    return expiries
 
 
 def _first_expiry(authorities: Sequence["x509.Certificate"]) -> float:
@@ -232,8 +238,8 @@ def _first_expiry(authorities: Sequence["x509.Certificate"]) -> float:
     A CA that was renewed with the same name and key is valid as long as its latest certificate.
     """
     latest = {}
-    for one in sorted(authorities, key=lambda one: one.not_valid_after_utc):
-        latest[one.subject, _key_of(one)] = one.not_valid_after_utc
+    for authority in sorted(authorities, key=lambda authority: authority.not_valid_after_utc):
+        latest[authority.subject, _key_of(authority)] = authority.not_valid_after_utc
     return min(latest.values()).timestamp()
 
 
@@ -265,9 +271,9 @@ def is_for_host(certificate: "x509.Certificate", host: str) -> bool:
         return False
     with suppress(ValueError):
         return ip_address(host) in names.get_values_for_type(x509.IPAddress)
-    known = {name.lower() for name in names.get_values_for_type(x509.DNSName)}
+    dns_names = {name.lower() for name in names.get_values_for_type(x509.DNSName)}
     host = host.lower().rstrip(".")
-    return host in known or f"*.{host.partition('.')[2]}" in known
+    return host in dns_names or f"*.{host.partition('.')[2]}" in dns_names
 
 
 def _between_nodes(config: NodeConfig) -> Renewed[PeerCredentials]:

@@ -65,12 +65,12 @@ def server_context(config: NodeConfig, client_auth: ssl.VerifyMode) -> ssl.SSLCo
     return context
 
 
-def _check_pem(setting: str, file: str, mark: str) -> None:
+def _check_pem(setting: str, file: str, label: str) -> None:
     """Raise ConfigError if a file is unreadable or lacks the expected PEM label. OpenSSL would not say which file is wrong."""
     with _explained(f"{setting} {file}"):
         content = Path(file).read_bytes()
-    if mark.encode() not in content:
-        raise ConfigError(f"{setting} {file} cannot be used: it contains no {mark.rstrip('-').lower()} in PEM form")
+    if label.encode() not in content:
+        raise ConfigError(f"{setting} {file} cannot be used: it contains no {label.rstrip('-').lower()} in PEM form")
 
 
 def _check_order(certificate: str, key: str) -> None:
@@ -86,7 +86,7 @@ def _check_order(certificate: str, key: str) -> None:
     with suppress(OSError, ValueError, TypeError, UnsupportedAlgorithm):
         public_key = load_pem_private_key(Path(key).read_bytes(), password=None).public_key()
         chain = x509.load_pem_x509_certificates(Path(certificate).read_bytes())
-        position = [one.public_key() == public_key for one in chain].index(True)
+        position = [link.public_key() == public_key for link in chain].index(True)
     if position:
         raise ConfigError(
             f"tls_certificate_file {certificate} cannot be used: "
@@ -100,7 +100,7 @@ def _lines_checked(**files: str) -> Iterator[None]:
 
     OpenSSL refuses or silently skips a certificate if these lines are indented or joined.
     """
-    faults = "; ".join(fault for setting, file in files.items() for fault in _misplaced_mark(setting, file))
+    faults = "; ".join(fault for setting, file in files.items() for fault in _misplaced_boundary(setting, file))
     try:
         yield
     except ConfigError as error:
@@ -111,7 +111,7 @@ def _lines_checked(**files: str) -> Iterator[None]:
         logger.warning("%s, or its certificate may be ignored", faults)
 
 
-def _misplaced_mark(setting: str, file: str) -> Iterator[str]:
+def _misplaced_boundary(setting: str, file: str) -> Iterator[str]:
     """Yield a message for the first BEGIN or END of a PEM file that is indented or shares its line."""
     with suppress(OSError):
         for number, line in enumerate(Path(file).read_bytes().split(b"\n"), 1):

@@ -139,7 +139,8 @@ class Handshake(asyncio.Protocol):
 
     async def _shake_hands(self) -> None:
         assert self._accepted is not None
-        loop, ends_at = asyncio.get_running_loop(), self.received_at + HANDSHAKE_TIMEOUT_S
+        loop = asyncio.get_running_loop()
+        ends_at = self.received_at + HANDSHAKE_TIMEOUT_S
         try:
             async with asyncio.timeout_at(ends_at):
                 await _wait_readable(self._accepted)
@@ -210,7 +211,8 @@ class Handshake(asyncio.Protocol):
 
 async def _wait_readable(accepted: socket.socket) -> None:
     """Wait until the client has sent something, or has closed the connection."""
-    loop, is_readable = asyncio.get_running_loop(), asyncio.Event()
+    loop = asyncio.get_running_loop()
+    is_readable = asyncio.Event()
     loop.add_reader(accepted, is_readable.set)
     try:
         await is_readable.wait()
