@@ -1,6 +1,5 @@
 """A data directory on a real file system.
 
-
     root/
       lock          locked (flock) by the one process that uses the directory, until it ends. The text always has 64 bytes: the
                     pid, and on the next line whether a sync failed (for the next process; see `has_failed_sync`)
@@ -166,7 +165,7 @@ class RealDisk:
         target = self._resolve(path)
         unfinished = target + _UNFINISHED
         with _storage_errors("write", path):
-            # The content must be on the medium before the name points to it, and the name before we promise anything.
+            # Sync the content before the name points to it, and sync the name before returning.
             fd = os.open(unfinished, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o600)
             try:
                 _write_all(fd, [data])

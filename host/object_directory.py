@@ -52,7 +52,7 @@ class DirectoryObjects:
         self._timeout_s = timeout_s
         self._threads = ObjectThreads(THREADS)
         self._cannot_copy_from: set[str] = set()
-        # a top-level folder that had an object; folders are never deleted, so if it is missing, the mount is gone
+        # A top-level folder that had an object. Folders are never deleted, so if it is missing, the mount is gone.
         self._landmark: Path | None = None
 
     async def put(self, key: str, data: Buffer, *, create_only: bool = False) -> None:

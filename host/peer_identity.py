@@ -1,11 +1,11 @@
 """Authentication between nodes: the hello that opens every stream and call, and the certificate that must match it.
 
-The hello travels as gRPC metadata, both ways, so that it is judged before the first message:
+The hello travels as gRPC metadata, both ways, so that it is checked before the first message:
 
     quorumlog-protocol       1
     quorumlog-cluster-bin    the cluster's id, UTF-8
-    quorumlog-source         id of the node that speaks
-    quorumlog-destination    id of the node it speaks to
+    quorumlog-source         id of the sending node
+    quorumlog-destination    id of the receiving node
 
 A node's certificate has the common name and the DNS name `node-<id>`, and the cluster's id as its organisation. The nodes of a
 host can share a certificate with the common name `host-<number>`, and the DNS name of each. Host 2 has the nodes 201 to 299.

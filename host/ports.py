@@ -26,7 +26,7 @@ class StorageError(Exception):
 
 
 class PeerGone(Exception):
-    """The stream or call to another node ended: it closed, died, or did not answer in time."""
+    """The stream or call to another node ended: the node closed it, died, or did not respond in time."""
 
 
 class Clock(Protocol):

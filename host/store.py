@@ -95,7 +95,7 @@ class RocksStore:
             iterator = self._db.iter()
             iterator.seek_for_prev(key)
             pair = (iterator.key(), iterator.value()) if iterator.valid() else None
-            iterator.status()  # raises what made the position invalid, unless that was the beginning
+            iterator.status()  # raises what made the iterator invalid, unless that was the beginning
         except Exception as error:
             raise self._read_error(error) from error
         return pair if pair and pair[0] >= lowest else None
@@ -172,7 +172,7 @@ def _read_page(iterator: rocksdict.RdictIter, start: bytes, count_max: int) -> l
         page.append((iterator.key(), iterator.value()))
         size += len(page[-1][1])
         iterator.next()
-    iterator.status()  # raises what made the position invalid, unless that was the end
+    iterator.status()  # raises what made the iterator invalid, unless that was the end
     return page
 
 
@@ -195,8 +195,8 @@ def _options() -> rocksdict.Options:
     """Return RocksDB's options for a small store: about 30 MiB of memory, two background threads, and short logs."""
     options = rocksdict.Options(raw_mode=True)
     options.create_if_missing(True)
-    # A power cut may tear any unsynced page of the write-ahead log. Recovery stops at the first damaged record, and the witness
-    # refuses the store if that is before the last sync.
+    # A power failure may tear any unsynced page of the write-ahead log. Recovery stops at the first damaged record, and the
+    # witness refuses the store if that is before the last sync.
     options.set_wal_recovery_mode(rocksdict.DBRecoveryMode.point_in_time())
     options.set_paranoid_checks(True)
     options.set_write_buffer_size(8 * _MIB)

@@ -72,7 +72,7 @@ class Stream(ABC):
                 await self._next_change()
             raise self._failure
         except asyncio.CancelledError:
-            # only logged: if it were raised, it could be caught, and the cancellation would be lost
+            # Only log the failure: if it were raised, it could be caught, and the cancellation would be lost.
             if self._failure is not None:
                 logger.error("a message of node %d failed while its stream was stopped", self.node_id, exc_info=self._failure)
             raise
