@@ -62,16 +62,14 @@ def load_config(
         raise ConfigError(str(error)) from error
     variables = environment if environment is not None else os.environ
     names = {spec.name: ENVIRONMENT_PREFIX + spec.name.upper() for spec in fields(NodeConfig)}
-    overriding_values = {name: variables[variable] for name, variable in names.items() if variable in variables} | dict(
-        overrides or {}
-    )
+    overriding = {name: variables[variable] for name, variable in names.items() if variable in variables} | dict(overrides or {})
     try:
-        return _checked(file_values | overriding_values, generation)
+        return _checked(file_values | overriding, generation)
     except ConfigError as error:
         name = _subject(str(error))
-        if (name in file_values or name.partition(".")[0] in file_values) and name not in overriding_values:
+        if (name in file_values or name.partition(".")[0] in file_values) and name not in overriding:
             raise ConfigError(located(str(error), text, str(file))) from error
-        if name in overriding_values and name not in (overrides or {}):
+        if name in overriding and name not in (overrides or {}):
             raise ConfigError(f"{error} (from {names[name]})") from error
         raise
 
