@@ -58,7 +58,7 @@ CONTROLLER: tuple[Mutant, ...] = (
         name="registers-before-the-last-part",
         breaks="A new process is registered only when all partitions of the old one are released.",
         needs="Small parts, and a leader of several partitions that is back before it is fenced.",
-        edits=(edit(f"{BROKERS}:_replace_process", ("if whole.is_partial:", "if False:")),),
+        edits=(edit(f"{BROKERS}:_replace_process", ("if trial.is_partial:", "if False:")),),
         seeds=40,
     ),
     Mutant(
@@ -95,7 +95,7 @@ CONTROLLER: tuple[Mutant, ...] = (
         name="drained-leaders-stay",
         breaks="A drained node leads nothing that another in-sync replica can lead.",
         needs="A node that is drained while it leads, and stays so until the end.",
-        edits=(edit(f"{ELECTIONS}:_candidates", ("return others if is_enough else", "return")),),
+        edits=(edit(f"{ELECTIONS}:_candidates", ("return undrained if is_enough else", "return")),),
         seeds=40,
     ),
     Mutant(

@@ -215,7 +215,10 @@ RAFT: tuple[Mutant, ...] = (
         breaks="A node that no answer names sends its address to all nodes: one of them may still count it as a voter.",
         needs="A leader that moves and removes itself, while the only other voter restarts.",
         edits=(
-            edit("quorumlog.node.controller.voter_addresses:VoterAddresses._fetch_voters", ("self._node_id in found and ", "")),
+            edit(
+                "quorumlog.node.controller.voter_addresses:VoterAddresses._fetch_voters",
+                ("self._node_id in voter_addresses and ", ""),
+            ),
         ),
         judge="unit",
     ),

@@ -82,7 +82,9 @@ REQUESTS: tuple[Mutant, ...] = (
         breaks="Whoever waits for a record to be committed is refused when the leadership goes: the offset may get another "
         "record.",
         needs="A node that loses the leadership with records that nobody has, and gets it back within the producer's timeout.",
-        edits=(edit("quorumlog.node.replication.effects:Effects._change_role", ("self.committed.fail(tp, moved)", "pass")),),
+        edits=(
+            edit("quorumlog.node.replication.effects:Effects._change_role", ("self.committed.fail(tp, moved_error)", "pass")),
+        ),
         seeds=40,
     ),
     Mutant(

@@ -115,7 +115,9 @@ TIERING: tuple[Mutant, ...] = (
         "deleted-records-return-with-an-upload",
         "An upload does not lower the start of the log.",
         "DeleteRecords during an upload.",
-        edit("quorumlog.metadata.remote_logs:_extended", ("_starting_at(request.remote, held.start_offset)", "request.remote")),
+        edit(
+            "quorumlog.metadata.remote_logs:_extended", ("_starting_at(request.remote, recorded.start_offset)", "request.remote")
+        ),
         seeds=80,
     ),
     _in_cluster(
