@@ -20,6 +20,7 @@ from quorumlog.node.kafka.connection_limits import ConnectionLimits
 from quorumlog.node.kafka.dispatch import Dispatcher, Response
 from quorumlog.node.kafka.large_requests import PAUSE_S
 from quorumlog.node.kafka.listeners import KafkaListeners
+from quorumlog.node.kafka.tls.port import Decrypted
 from quorumlog.security.client import Client
 from quorumlog.wire.catalogue import FETCH, PRODUCE
 from tests.fakes import virtual_time
@@ -668,7 +669,8 @@ def test_a_silent_connection_is_closed() -> None:
     asyncio.run(run())
 
 
-def test_produce_requests_without_a_response_are_handled_although_the_client_has_closed():
+@pytest.mark.parametrize("uses_tls", [False, True])
+def test_produce_requests_without_a_response_are_handled_although_the_client_has_closed(uses_tls):
     """A producer with acks=0 closes its connection as soon as it has written its last request."""
 
     async def scenario():
@@ -677,7 +679,8 @@ def test_produce_requests_without_a_response_are_handled_although_the_client_has
         bodies = [b"%d" % number for number in range(3 * REQUESTS_PER_TURN)]
         connection.data_received(b"".join(request(PRODUCE, body) for body in bodies))
         assert transport.reading
-        if not connection.eof_received():
+        protocol = Decrypted(connection, memoryview(bytearray(1))) if uses_tls else connection
+        if not protocol.eof_received():
             transport.close()
         await turns()
         assert served == bodies
