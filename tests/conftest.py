@@ -19,6 +19,8 @@ def pytest_configure(config: pytest.Config) -> None:
     gc.set_threshold(*GC_THRESHOLDS)
     settings.load_profile("quick" if config.option.markexpr == "quick" else "quorumlog")
     config.pluginmanager.register(sorting)
+    if hasattr(config, "workerinput") and os.name == "posix":
+        config.pluginmanager.import_plugin("tests.collecting")
 
 
 def pytest_collection_finish() -> None:
