@@ -19,7 +19,7 @@ from tests.fakes.disk import SimDisk
 from tests.fakes.store import SimStore
 from tests.fakes.virtual_time import InlineWorker, LoopClock, run
 from tests.node.features.shares.stage import records_in
-from tests.node.handlers.stage import CLUSTER, Quorum, Stage
+from tests.node.handlers.stage import CLUSTER, SMALL_JOURNAL, Quorum, Stage
 from tests.partitions.delays.stage import batch_of
 from tests.sim.peers import SimNetwork
 
@@ -35,6 +35,7 @@ SETTINGS = {
     "transaction_state_log_num_partitions": "1",
     "retention_check_interval_ms": "1000",
     "disk_free_min_bytes": str(1 << 20),
+    **SMALL_JOURNAL,
 }
 CLIENT = Client("10.0.0.1", "PLAINTEXT")
 

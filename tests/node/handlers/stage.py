@@ -22,6 +22,7 @@ from tests.sim.peers import SimNetwork
 from tests.sim.runners import QuorumOnLoop
 
 CLUSTER = "alone"
+SMALL_JOURNAL = {"journal_bytes": str(1 << 20)}  # a node writes the whole file first: 16 MiB take longer than most tests
 
 
 class Quorum(QuorumOnLoop):
@@ -52,7 +53,8 @@ class Stage:
         settings = {"node_id": "1", "cluster_id": CLUSTER, "data_dir": "d", "voters": "1@localhost:19192"}
         few = {"offsets_topic_num_partitions": "1", "transaction_state_log_num_partitions": "1"}
         config = load_config(
-            environment={}, overrides={**settings, **few, "group_initial_rebalance_delay_ms": "0", **more_settings}
+            environment={},
+            overrides={**settings, **few, **SMALL_JOURNAL, "group_initial_rebalance_delay_ms": "0", **more_settings},
         )
         self.node = Node(config, host, on_fatal=self.fatal.append)
 
