@@ -1,6 +1,7 @@
 """A capture and its tables as a user sees them."""
 
 import json
+from functools import cache
 from pathlib import Path
 
 import duckdb
@@ -12,14 +13,20 @@ from quorumlog.cli.main import quorumlog as program
 from quorumlog.connect.lake.state import table_name
 
 
+@cache
+def shared_database():
+    """Return the DuckDB of this process, whose start takes longer than most queries. It remembers no files."""
+    return duckdb.connect(config={"autoinstall_known_extensions": False, "enable_external_file_cache": False})
+
+
 def query(directory: Path, form: str, table: str, sql: str):
-    """The table is `t`. One without files is empty."""
-    with duckdb.connect(config={"autoinstall_known_extensions": False}) as database:
+    """Run SQL in a new session, in which the table is `t`. A table without files is empty."""
+    with shared_database().cursor() as database:
         if form == "iceberg":
             catalogue = load_catalog("quorumlog", uri=f"sqlite:///{directory}/catalog.db")
             database.register("t", catalogue.load_table(("quorumlog", table_name(table))).scan().to_arrow())
         elif any((directory / table).rglob("*.parquet")):
-            database.sql(f"CREATE VIEW t AS FROM read_parquet('{directory}/{table}/**/*.parquet', union_by_name = true)")
+            database.sql(f"CREATE TEMP VIEW t AS FROM read_parquet('{directory}/{table}/**/*.parquet', union_by_name = true)")
         else:
             return []
         return database.sql(sql).to_arrow_table().to_pylist()
@@ -84,7 +91,7 @@ class Scene:
 
     def in_view(self, sql):
         name = table_name(self.topic)
-        sql = f"CREATE VIEW {name} AS FROM t; {self.view('duckdb')} {sql.format(f'{name}_current')}"
+        sql = f"CREATE TEMP VIEW {name} AS FROM t; {self.view('duckdb')} {sql.format(f'{name}_current')}"
         return query(self.directory, self.form, self.topic, sql)
 
     def column(self, expression):
