@@ -27,6 +27,7 @@ from tests.fakes import virtual_time
 from tests.fakes.virtual_time import InlineWorker, LoopClock
 
 METADATA = 3
+EMPTY_IMAGE = Image("")
 Dispatch = Callable[[memoryview], Response | Awaitable[Response]]
 
 
@@ -112,8 +113,8 @@ class Scene:
         config = NodeConfig(node_id=1, cluster_id="c", data_dir="d", voters="1@h:1", **settings)
         (self.listener,) = config.listeners
         self.fatal: list[BaseException] = []
-        self.clients = Clients(config, now=now)
-        authenticator = Authenticator(config, LoopClock(), InlineWorker(), image=lambda: Image(""))
+        self.clients = Clients(config, image=lambda: EMPTY_IMAGE, now=now)
+        authenticator = Authenticator(config, LoopClock(), InlineWorker(), image=lambda: EMPTY_IMAGE)
         self.listeners = KafkaListeners(config, FakeDispatcher(dispatch), self.clients, authenticator, on_fatal=self.fatal.append)
 
     def connect(self) -> tuple[KafkaConnection, FakeTransport]:

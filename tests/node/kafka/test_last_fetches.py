@@ -116,7 +116,7 @@ def test_each_response_equals_that_of_the_plain_path(version):
                 wanted.append((*moved.tp, moved.log_end_offset, rng.choice((-1, moved.leader_epoch))))
                 named = rng.choice([wanted] * 10 + [wanted[:2], [*wanted, (*moved.tp, 0, -1)]])
                 body = request_of(named, scene.ids, max_bytes=rng.choice((1, 10_000)), isolation_level=step // 50)
-                with patch.object(LastFetches, "step", return_value=None):
+                with patch.object(LastFetches, "step", lambda *_: None):
                     plain = await scene.fetch(version, body)
                 assert await scene.fetch(version, body) == plain, step
 
