@@ -239,14 +239,14 @@ def layers(
 ) -> Iterator[Synonym]:
     """The values given for a setting, the effective one first. Without `node_id`, values of single brokers are left out."""
     name = setting.broker_name
-    given: list[tuple[str, Mapping[str, str], SettingSource]] = []
-    if topic is not None:
-        given.append((setting.name, image.topic_configs.get(topic, {}), SettingSource.TOPIC))
-    if node_id is not None:
-        given.append((name, image.broker_configs.get(str(node_id), {}), SettingSource.BROKER))
-    given.append((name, image.broker_configs.get(CLUSTER_DEFAULT, {}), SettingSource.ALL_BROKERS))
-    given.append((name, broker_defaults, SettingSource.STATIC))
-    yield from (Synonym(key, values[key], source) for key, values, source in given if key in values)
+    if topic is not None and setting.name in image.topic_configs.get(topic, ()):
+        yield Synonym(setting.name, image.topic_configs[topic][setting.name], SettingSource.TOPIC)
+    if node_id is not None and name in image.broker_configs.get(str(node_id), ()):
+        yield Synonym(name, image.broker_configs[str(node_id)][name], SettingSource.BROKER)
+    if name in image.broker_configs.get(CLUSTER_DEFAULT, ()):
+        yield Synonym(name, image.broker_configs[CLUSTER_DEFAULT][name], SettingSource.ALL_BROKERS)
+    if name in broker_defaults:
+        yield Synonym(name, broker_defaults[name], SettingSource.STATIC)
     yield Synonym(name or setting.name, setting.default, SettingSource.DEFAULT)
 
 
