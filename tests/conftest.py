@@ -12,7 +12,7 @@ GC_THRESHOLDS = (20_000, 5, 20)  # with Python's own, a sixth of the time for co
 
 # How long an example takes says something of the machine only, and machines are busy.
 settings.register_profile("quorumlog", deadline=None, suppress_health_check=[HealthCheck.too_slow])
-settings.register_profile("quick", settings.get_profile("quorumlog"), max_examples=20)
+settings.register_profile("quick", settings.get_profile("quorumlog"), max_examples=sorting.QUICK_EXAMPLES)
 
 
 def pytest_configure(config: pytest.Config) -> None:

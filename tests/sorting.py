@@ -12,7 +12,7 @@ from collections import Counter
 from collections.abc import Container, Iterable, Iterator
 
 import pytest
-from hypothesis import is_hypothesis_test
+from hypothesis import is_hypothesis_test, settings
 
 from tests import machine
 
@@ -24,12 +24,18 @@ REASONS = {
     "process": "on node processes",
     "slow": "slow ones",
 }
+QUICK_EXAMPLES = 20  # in `make test`, for a test of Hypothesis that names no number
 LEFT_OUT = pytest.StashKey[dict[str, int]]()
 
 
 def slow_except(quick: Container[object], values: Iterable[object]) -> list[object]:
     """Parameters for a test whose runs take seconds together: `make test` runs only the `quick` ones."""
     return [value if value in quick else pytest.param(value, marks=pytest.mark.slow) for value in values]
+
+
+def examples(*, quick: int, rest: int) -> int:
+    """Return `max_examples` for a costly test of Hypothesis: `quick` in `make test`, and `rest` in all other runs."""
+    return quick if settings().max_examples == QUICK_EXAMPLES else rest
 
 
 def reason_of(item: pytest.Item) -> str | None:

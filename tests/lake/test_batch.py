@@ -15,6 +15,7 @@ from quorumlog.connect.lake.decoding import FieldDecoder
 from quorumlog.connect.lake.errors import StoreFailure
 from tests.lake.histories import decimal, digits, struct
 from tests.lake.meaning import says
+from tests.sorting import examples
 
 SCALARS = st.sampled_from([None, True, 0, -7, 2**63, 10**30, 0.5, 1e-30, 2**53 + 1, 0.1 + 0.2, "\ud800", "", "1"])
 NAMES = st.sampled_from("abc")
@@ -22,7 +23,7 @@ VALUES = st.recursive(SCALARS, lambda one: st.lists(one, max_size=2) | st.dictio
 POLLS = st.lists(st.lists(st.dictionaries(NAMES, VALUES), min_size=1, max_size=3), min_size=1, max_size=4)
 
 
-@settings(max_examples=60, derandomize=True)
+@settings(max_examples=examples(quick=15, rest=60), derandomize=True)
 @given(st.lists(POLLS, min_size=1, max_size=2))
 @example([[[{"a": []}, {"a": 0}]]])
 @example([[[{"a": 2**53 + 1}], [{"a": 1e-30}]]])

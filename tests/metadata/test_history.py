@@ -50,6 +50,7 @@ from quorumlog.metadata.requests import (
 )
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from tests.metadata.held import NO_DATA
+from tests.sorting import examples
 
 from .given import uuid
 
@@ -466,7 +467,7 @@ def common_length(one: Log, two: Log) -> int:
 
 
 TestHistory = History.TestCase
-TestHistory.settings = settings(max_examples=10, stateful_step_count=50, deadline=None)
+TestHistory.settings = settings(max_examples=examples(quick=3, rest=24), stateful_step_count=50, deadline=None)
 
 
 @pytest.mark.slow

@@ -17,6 +17,7 @@ from quorumlog.registry.json_schema.schema import JsonSchema
 from quorumlog.registry.parsed import Effort, Parsed, TooMuchWork
 from quorumlog.registry.protobuf.decoding import likely_message
 from quorumlog.registry.protobuf.schema import ProtobufSchema
+from tests.sorting import examples
 
 ENOUGH = 100_000
 
@@ -136,7 +137,7 @@ def _containing(inner: st.SearchStrategy[Any]) -> st.SearchStrategy[Any]:
 SCHEMAS = st.recursive(st.one_of(st.booleans(), st.fixed_dictionaries({}, optional=KEYWORDS)), _containing, max_leaves=6)
 
 
-@settings(max_examples=100, deadline=None)
+@settings(max_examples=examples(quick=25, rest=250), deadline=None)
 @given(SCHEMAS, DOCUMENTS)
 def test_documents_are_judged_as_by_the_library(schema: Any, document: Any) -> None:
     try:

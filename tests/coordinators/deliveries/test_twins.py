@@ -21,6 +21,7 @@ from quorumlog.proto import shares_pb2 as pb
 from quorumlog.wire.batches import read_header
 from quorumlog.wire.errors import ClusterError
 from quorumlog.wire.records.record import Record, build_batch
+from tests.sorting import examples
 
 offsets = st.integers(0, 30)
 
@@ -132,7 +133,7 @@ configs = st.builds(
 
 @patch("quorumlog.coordinators.deliveries.deliveries.QUEUE_MIN", 1)
 @patch("quorumlog.coordinators.deliveries.storing.SMALL_RANGES_MAX", 0)
-@settings(max_examples=300)
+@settings(max_examples=examples(quick=30, rest=840))
 @given(
     configs,
     st.lists(st.lists(st.sampled_from((b"x", b"x", b"y", b"z", None)), min_size=1, max_size=5), max_size=4),

@@ -28,6 +28,7 @@ from tests.partitions.compaction.stage import (
 )
 from tests.partitions.searching import at_once
 from tests.partitions.stage import Host, joined, state_of, stored
+from tests.sorting import examples
 
 KEYS = [b"", b"a", b"b", b"key c", b"d" * 40]
 pairs = st.tuples(st.sampled_from(KEYS), st.one_of(st.none(), st.just(b""), st.binary(max_size=60)))
@@ -111,7 +112,7 @@ class Walk:
 
 
 @given(plans)
-@settings(max_examples=150, deadline=None, suppress_health_check=[HealthCheck.too_slow])
+@settings(max_examples=examples(quick=20, rest=410), deadline=None, suppress_health_check=[HealthCheck.too_slow])
 def test_a_compacted_log_says_what_the_whole_one_said(plan: list[tuple[str, object]]) -> None:
     """However it is written, compacted in one pass or many, led and crashed: the same last values, offsets and producers."""
     walk = Walk()

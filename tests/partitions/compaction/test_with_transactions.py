@@ -14,6 +14,7 @@ from tests.partitions.appending import inspect_and_append, to_verify
 from tests.partitions.compaction.stage import close_segment, compact, last_values, with_config
 from tests.partitions.stage import Host
 from tests.partitions.transactions import end
+from tests.sorting import examples
 
 PRODUCERS, KEYS = (7, 8, 9), (b"a", b"b", b"c")
 DELETE_RETENTION_MS = 500
@@ -73,7 +74,7 @@ def read_committed(partition: Partition) -> list[Record]:
     return found
 
 
-@settings(max_examples=150, deadline=None)
+@settings(max_examples=examples(quick=25, rest=400), deadline=None)
 @given(st.lists(st.one_of(writes, writes, ends, passes), max_size=40))
 def test_readers_of_what_is_committed_end_with_what_was_committed(steps: list[Step]) -> None:
     """Whatever is compacted when, between transactions, in the middle of some, and behind aborted ones."""

@@ -23,6 +23,7 @@ from tests.partitions.appending import inspect_and_append, to_verify
 from tests.partitions.compaction.test_crashes import Crash, crash_before
 from tests.partitions.stage import TINY, TOPIC_ID, Host, changed, stored
 from tests.partitions.trio import Node, Trio, run
+from tests.sorting import examples, slow_except
 
 HOUR_MS = 3_600_000
 DEDUP = replace(TINY, quorumlog_dedup_window_ms=HOUR_MS)
@@ -456,7 +457,7 @@ STEPS = st.lists(
 )
 
 
-@settings(max_examples=80, deadline=None)
+@settings(max_examples=examples(quick=20, rest=200), deadline=None)
 @given(STEPS, st.integers(0, 100))
 def test_no_event_is_there_twice_and_none_is_swallowed(steps: list[tuple[str, int]], seed: int) -> None:
     everything = Everything(seed)
@@ -525,7 +526,7 @@ class DedupTrio(Trio):
             assert offset < partition.log_start_offset or (offset, event) in found, (event, offset)
 
 
-@pytest.mark.parametrize("seed", range(25))
+@pytest.mark.parametrize("seed", slow_except(range(5), range(25)))
 def test_replicas_agree_on_which_events_were_seen(seed: int) -> None:
     """Through crashes, elections and truncations, with late answers and old leaders."""
     trio = run(seed, steps=200, kind=DedupTrio, min_insync_replicas=1 + seed % 2)

@@ -6,6 +6,7 @@ import hypothesis.strategies as st
 from hypothesis import example, given, settings
 
 from quorumlog.partitions.dedup.event_ids import MARKS, EventIds, Mark, Pair, hashed
+from tests.sorting import examples
 
 HOUR_MS = 3_600_000
 POOL = [hashed(b"%d" % number) for number in range(12)]
@@ -148,7 +149,7 @@ STEPS = st.lists(
 )
 
 
-@settings(max_examples=200, deadline=None)
+@settings(max_examples=examples(quick=25, rest=550), deadline=None)
 @given(STEPS, st.sampled_from([5, 100, 640]))
 @example([("learn", [0]), ("tick", 10), ("learn", [0]), ("reopen", None), ("cut", 1)], 5)
 def test_it_knows_what_was_seen_within_the_window_whatever_happens(steps: list[tuple[str, object]], window_ms: int) -> None:

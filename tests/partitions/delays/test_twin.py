@@ -11,6 +11,7 @@ from quorumlog.partitions.delays import table
 from quorumlog.partitions.delays.schedule import Schedule
 from tests.partitions.compaction.stage import close_segment, compact
 from tests.partitions.delays.stage import Stage, record
+from tests.sorting import examples
 
 NAMES = st.sampled_from("abc")
 REQUESTS = st.one_of(
@@ -117,7 +118,7 @@ def play(stage, twin, step):
     return []
 
 
-@settings(max_examples=60, deadline=None)
+@settings(max_examples=examples(quick=20, rest=140), deadline=None)
 @given(st.lists(STEPS, min_size=8, max_size=40))
 def test_a_leader_delivers_what_a_dictionary_would(steps):
     stage, twin = Stage(cleanup_policy="compact,delete", delete_retention_ms=0), Twin()

@@ -9,6 +9,7 @@ from hypothesis import given, settings
 from quorumlog.host.ports import StorageError
 from quorumlog.partitions.partition import delete_together
 from tests.partitions.compaction.stage import compact, put, records
+from tests.sorting import examples
 
 from .stage import LARGE, Killed, Storage
 
@@ -134,7 +135,7 @@ class Run(Storage):
 STEPS = st.lists(st.tuples(st.sampled_from(KINDS), st.integers(0, LOGS - 1), st.integers(0, 99)), min_size=40, max_size=120)
 
 
-@settings(max_examples=40, deadline=None)
+@settings(max_examples=examples(quick=10, rest=100), deadline=None)
 @given(seed=st.integers(0, 10_000), steps=STEPS)
 def test_no_flushed_record_is_lost_and_no_removed_one_returns(seed: int, steps: list[tuple[str, int, int]]) -> None:
     Run(seed).play(steps)

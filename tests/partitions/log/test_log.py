@@ -18,6 +18,7 @@ from quorumlog.wire.batches import HEADER_SIZE, read_header
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from tests.partitions.appending import inspect_and_append
 from tests.partitions.stage import SETTINGS, Host, batch_of, joined, send, stored
+from tests.sorting import examples
 
 
 def test_appended_batches_are_read_back_as_they_were_stored() -> None:
@@ -211,7 +212,7 @@ STEPS = st.lists(
 )
 
 
-@settings(max_examples=300, deadline=None)
+@settings(max_examples=examples(quick=50, rest=800), deadline=None)
 @given(seed=st.integers(0, 10_000), steps=STEPS)
 def test_log_is_a_list_that_forgets_only_what_was_not_synced(seed: int, steps: list[tuple[Any, ...]]) -> None:
     """Whatever is done, the log equals its twin; after a power cut it is a beginning of it that holds all that was flushed."""

@@ -22,6 +22,7 @@ from tests.partitions.searching import at_once
 from tests.partitions.stage import TINY, TOPIC_ID, Host, batch_of, send, stored
 from tests.partitions.transactions import ReadByHand, end, transactional, write
 from tests.partitions.trio import Node, Trio, run
+from tests.sorting import examples
 
 
 def refused(action: Callable[..., object], *args: Any, **options: Any) -> ErrorCode:
@@ -392,7 +393,7 @@ class Story:
                 assert told == twin.aborted(start, stop), (start, stop)
 
 
-@settings(max_examples=150, deadline=None)
+@settings(max_examples=examples(quick=25, rest=400), deadline=None)
 @given(STEPS)
 def test_what_is_stable_and_aborted_survives_everything(steps: list[tuple[str, int]]) -> None:
     """Crashes of process and power, truncation, a clean end, a store made anew: as if every batch were read each time."""
