@@ -256,7 +256,7 @@ class Walk:
         assert sorted(every) == sorted((topic_id(name), index) for name in read for index in range(self.topics[name]))
 
 
-@pytest.mark.parametrize("seed", slow_except(range(10), range(24)))
+@pytest.mark.parametrize("seed", slow_except(range(3), range(24)))
 def test_a_walk(seed: int) -> None:
     walk = Walk(seed)
     for _ in range(STEPS):

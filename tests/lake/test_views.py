@@ -5,6 +5,7 @@ import pytest
 
 from quorumlog.connect.cdc.postgres.values import UNAVAILABLE
 from tests.lake.histories import HISTORIES, INT, change, check, typed
+from tests.sorting import slow_except
 
 
 def test_the_latest_row_of_each_key(scene):
@@ -39,7 +40,7 @@ def test_change_events_are_applied(parquet):
     assert parquet.current() == [{"id": 3, "part": 2.5, "note": "large"}, {"id": 5, "part": 3, "note": None}]
 
 
-@pytest.mark.parametrize("name", HISTORIES)
+@pytest.mark.parametrize("name", slow_except(["numbers", "two formats", "tie", "tombstones", "wider key"], HISTORIES))
 def test_a_view_is_right_or_fails(parquet, name):
     check(parquet, name, parquet.in_view, duckdb.InvalidInputException)
 

@@ -6,7 +6,7 @@ from tests.partitions.trio import NODES, Trio, run
 from tests.sorting import slow_except
 
 
-@pytest.mark.parametrize("seed", slow_except(range(20), range(40)))
+@pytest.mark.parametrize("seed", slow_except(range(5), range(40)))
 def test_no_committed_record_is_lost_or_changed(seed: int) -> None:
     """Whatever happens, logs match below the high watermark, and the ISR holds all of it; healed, all are equal again."""
     trio = run(seed, steps=500, min_insync_replicas=1 + seed % 2)

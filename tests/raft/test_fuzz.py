@@ -7,7 +7,7 @@ from tests.sim.mutants.catalogue import find
 from tests.sorting import slow_except
 
 
-@pytest.mark.parametrize("seed", slow_except(range(3), range(6)))
+@pytest.mark.parametrize("seed", slow_except([0], range(6)))
 def test_nothing_is_lost(seed: int) -> None:
     """Crashes at durable writes, cuts, duplicated frames, snapshots, handovers: no promise breaks."""
     run_seed(seed, duplicate=True, crash_points=True)

@@ -5,12 +5,13 @@ import pytest
 from tests.sim.clients.plan import ClientPlan, TopicPlan, WorkloadPlan
 from tests.sim.plan import Fault, Options, Plan
 from tests.sim.world import World
+from tests.sorting import slow_except
 
 VOTERS, OBSERVER, KILLED = (1, 2, 3), 4, 5
 
 
 @pytest.mark.parametrize("seed", [1, pytest.param(2, marks=pytest.mark.slow)])
-@pytest.mark.parametrize("voter", VOTERS)
+@pytest.mark.parametrize("voter", slow_except([1], VOTERS))
 @pytest.mark.parametrize("cut_from", [VOTERS, (*VOTERS, OBSERVER)], ids=["cut from the quorum", "cut from all"])
 def test_an_observer_outlives_each_voter(cut_from, voter, seed):
     fencings = []

@@ -11,8 +11,8 @@ from tests.sim.run import DRAWINGS, run_seed
 from tests.sorting import slow_except
 
 COMMAND_TIMEOUT_S = 300
-QUICK_WORKLOADS = ("dedup", "delays", "everything", "groups", "mirror", "shares", "sick", "tenants", "transactions")
-QUICK_SEEDS = {"delays": 4, "everything": 7, "transactions": 7}  # their seed 1 draws five nodes, and takes several times as long
+QUICK_WORKLOADS = ("dedup", "delays", "groups", "mirror", "sick", "tenants", "transactions")
+CHEAP_SEEDS = {"delays": 4, "everything": 7, "transactions": 7}  # their seed 1 draws five nodes, and takes several times as long
 pytestmark = pytest.mark.timeout(COMMAND_TIMEOUT_S + 20)
 
 
@@ -52,7 +52,7 @@ def test_nothing_is_lost_under_faults(seed: int) -> None:
 
 @pytest.mark.parametrize("workload", slow_except(QUICK_WORKLOADS, sorted(set(DRAWINGS) - {"records"})))
 def test_each_workload_keeps_its_promises_under_faults(workload: str) -> None:
-    result = run_seed(QUICK_SEEDS.get(workload, 1), workload)
+    result = run_seed(CHEAP_SEEDS.get(workload, 1), workload)
     assert result.failure is None, result
 
 

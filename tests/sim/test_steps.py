@@ -31,7 +31,7 @@ def plan_of(kind: str, seed: int) -> Plan:
     )
 
 
-@pytest.mark.parametrize("how", ["kill", "power"])
+@pytest.mark.parametrize("how", slow_except(["power"], ["kill", "power"]))
 @pytest.mark.parametrize("step", slow_except(["marker sent"], STEPS))
 def test_a_fall_at_this_step_tears_nothing(step: str, how: str) -> None:
     world = World(plan_of(f"{how} at {step}", seed=2))

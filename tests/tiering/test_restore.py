@@ -399,7 +399,7 @@ def test_a_manifest_with_pages_is_restored_twice(lost, monkeypatch):
         assert any("/pages/" in key for key in bucket.objects)
 
 
-@pytest.mark.parametrize("seed", range(5))
+@pytest.mark.parametrize("seed", slow_except([0], range(5)))
 def test_nodes_that_are_restored_at_once_through_a_failing_store_get_the_same_state(lost, seed):
     old, new = lost.bucket(), MemoryObjects(seed=seed)
     new.faults = ObjectFaults(jitter_s=0.001, failing=0.005, lost_responses=0.01, late_writes=0.01, late_s=0.01)

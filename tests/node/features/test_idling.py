@@ -31,7 +31,11 @@ async def idle_calls(partitions, settings):
     return Counter({entry.code: entry.callcount for entry in profile.getstats()})
 
 
-@pytest.mark.parametrize("settings", [DELAYS | TIERED, TIERED | {"local.retention.ms": "1"}], ids=["waiting", "only remote"])
+@pytest.mark.parametrize(
+    "settings",
+    [DELAYS | TIERED, pytest.param(TIERED | {"local.retention.ms": "1"}, marks=pytest.mark.slow)],
+    ids=["waiting", "only remote"],
+)
 def test_the_work_of_a_node_does_not_grow_with_idle_partitions(settings):
     async def main():
         few, many = await idle_calls(1, settings), await idle_calls(20, settings)

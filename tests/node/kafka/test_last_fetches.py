@@ -26,6 +26,7 @@ from tests.fakes.virtual_time import run
 from tests.node.features.shares.stage import Queue
 from tests.node.handlers.stage import Stage
 from tests.partitions.stage import batch_of
+from tests.sorting import slow_except
 
 ANY_ID = {"a": UUID(int=1), "b": UUID(int=2)}
 
@@ -103,7 +104,7 @@ async def scene_with(partitions):
     assert stage.fatal == []
 
 
-@pytest.mark.parametrize("version", VERSIONS)
+@pytest.mark.parametrize("version", slow_except([4, 12, 18], VERSIONS))
 def test_each_response_equals_that_of_the_plain_path(version):
     """Records, log starts, leaders, epochs, topics and ACLs change. The client rotates, omits and repeats partitions."""
 

@@ -22,6 +22,7 @@ from tests.node.recovery.disaster import (
     trickle,
 )
 from tests.node.recovery.test_transactions import begin, commit
+from tests.sorting import slow_except
 
 MERGING = {"remote_merge_objects": "6", "remote_page_objects": "512", "remote_orphan_check_interval_ms": "20000"}
 MERGING |= {"retention_check_interval_ms": "1000"}
@@ -150,7 +151,7 @@ def test_a_target_that_refuses_deletions_is_no_failure():
     on_cluster(test)
 
 
-@pytest.mark.parametrize("is_back_first", [True, False])
+@pytest.mark.parametrize("is_back_first", slow_except([True], [True, False]))
 def test_an_object_that_overlaps_its_repair_survives_the_loss_of_the_manifest(is_back_first):
     values = [b"%d" % number for number in range(20)]
 

@@ -206,7 +206,7 @@ async def test_a_bucket_without_its_watermarks_is_damaged(cluster):
             pass
 
 
-@pytest.mark.parametrize("stuck", ["horizons", "a"])
+@pytest.mark.parametrize("stuck", slow_except(["a"], ["horizons", "a"]))
 @pytest.mark.parametrize("topic", ["b", "c"])
 def test_a_timer_that_outlasts_the_marker_of_its_transaction_is_reported(topic, stuck):
     async def main():
@@ -392,11 +392,11 @@ async def leave_a_deletion(cluster, writer, topic):
     ("topic", "leave", "is_marker_uploaded"),
     [
         ("b", leave_a_timer, True),
-        ("b", leave_a_cancellation, True),
+        pytest.param("b", leave_a_cancellation, True, marks=pytest.mark.slow),
         ("c", leave_a_timer, False),
-        ("c", leave_a_timer_and_disable_delays, True),
+        pytest.param("c", leave_a_timer_and_disable_delays, True, marks=pytest.mark.slow),
         ("c", leave_a_deletion, True),
-        ("c", leave_a_deletion, False),
+        pytest.param("c", leave_a_deletion, False, marks=pytest.mark.slow),
     ],
 )
 def test_a_transaction_without_any_marker_or_later_watermark_is_reported(topic, leave, is_marker_uploaded):

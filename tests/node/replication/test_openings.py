@@ -27,6 +27,7 @@ from tests.fakes.virtual_time import InlineWorker, LoopClock, run, turns
 from tests.node.replication.test_replicas import NOW, TOPIC_ID, image_of
 from tests.partitions.appending import inspect_and_append
 from tests.partitions.stage import batch_of
+from tests.sorting import slow_except
 
 AT_ONCE_MAX = PartitionSettings().opened_at_once_max
 SETTLED_S = 1.0  # of virtual time
@@ -112,7 +113,7 @@ def test_empty_partitions_are_opened_again_without_a_write() -> None:
     run(main())
 
 
-@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.parametrize("seed", slow_except([0], range(3)))
 def test_logs_that_are_recovered_together_are_durable(seed: int) -> None:
     """The first process has synced nothing. What the second one counts as flushed must survive a power failure."""
 

@@ -18,6 +18,7 @@ from tests.metadata.test_remote_logs import alteration
 from tests.node.features.tiering.stage import MERGING, TIERED, Stage, on_virtual_time
 from tests.partitions.delays.stage import batch_of, inspect_and_append, record, replayed
 from tests.partitions.stage import send
+from tests.sorting import slow_except
 
 SCRUBBING = {"remote_orphan_check_interval_ms": 2_000, "remote_scrub_interval_s": 10}
 KEPT = TIERED | {"local.retention.bytes": "-1"}
@@ -70,7 +71,7 @@ async def test_no_record_leaves_the_disk_while_uploads_arrive_with_a_changed_bit
 
 @pytest.mark.parametrize("harm", [remove, flip])
 @pytest.mark.parametrize("kind", ["segments/", "pages/", "manifests/", "topics/"])
-@pytest.mark.parametrize("start", [0, 3])
+@pytest.mark.parametrize("start", slow_except([3], [0, 3]))
 @on_virtual_time
 async def test_objects_are_written_again_from_the_local_log(harm, kind: str, start: int) -> None:
     stage, partition, _ = await uploaded(KEPT, **SCRUBBING)

@@ -14,6 +14,7 @@ from quorumlog.wire.errors import ClusterError, ErrorCode
 from tests.metadata.test_remote_logs import alteration
 from tests.node.features.tiering.stage import MERGING, Stage, on_virtual_time
 from tests.partitions.transactions import end, write
+from tests.sorting import slow_except
 
 
 async def unmerged(count: int, **settings):
@@ -30,7 +31,7 @@ async def unmerged(count: int, **settings):
     return stage, await stage.partition(), data
 
 
-@pytest.mark.parametrize("page_objects", [2, 4, 512])
+@pytest.mark.parametrize("page_objects", slow_except([4], [2, 4, 512]))
 @on_virtual_time
 async def test_an_old_log_is_merged_while_it_is_read_and_searched(page_objects: int) -> None:
     stage, partition, data = await unmerged(100, remote_page_objects=page_objects, remote_cache_bytes=1_024)
@@ -62,7 +63,7 @@ async def test_retention_passes_many_pages_in_one_check() -> None:
     assert (partition.log_start_offset, stage.keys()) == (90, stage.listed(partition))
 
 
-@pytest.mark.parametrize("seed", range(6))
+@pytest.mark.parametrize("seed", slow_except([0], range(6)))
 @on_virtual_time
 async def test_the_bucket_ends_with_each_retained_record_and_no_orphan(seed: int) -> None:
     rng, stage = random.Random(seed), Stage(MemoryObjects(seed=seed), remote_orphan_check_interval_ms=3_000, **MERGING)

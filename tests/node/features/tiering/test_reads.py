@@ -15,6 +15,7 @@ from tests.node.features.tiering.stage import MERGING, Stage, on_virtual_time
 from tests.partitions.searching import at_once
 from tests.partitions.stage import joined, send
 from tests.partitions.transactions import end, write
+from tests.sorting import slow_except
 
 LARGE = MERGING | {"remote_object_bytes": 80_000, "remote_cache_bytes": 80_000, "remote_merge_objects": 2}
 
@@ -44,7 +45,7 @@ async def twins(stage: Stage, rng: random.Random):
 
 
 @pytest.mark.parametrize("settings", [{}, {"remote_page_objects": 2}, LARGE])
-@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize("seed", slow_except([0], range(4)))
 @on_virtual_time
 async def test_each_offset_and_time_reads_as_without_tiering(seed: int, settings: dict) -> None:
     rng, stage = random.Random(seed), Stage(**{"remote_cache_bytes": 6_000} | settings)
