@@ -6,7 +6,7 @@ import runpy
 from collections.abc import AsyncIterator
 from typing import Any
 
-from quorumlog.host import object_urls
+from quorumlog.host import object_stores
 
 VARIABLE, DELAY_S = "BENCH_STORE_DELAY", 0.1
 
@@ -36,7 +36,7 @@ class Delayed:
 
 
 if __name__ == "__main__":
-    _open = object_urls.open_object_store
+    _open = object_stores.open_object_store
     # The node of this process gets a slow store: the function is replaced on purpose.
-    object_urls.open_object_store = lambda url: Delayed(_open(url))  # type: ignore[assignment,misc]
+    object_stores.open_object_store = lambda url: Delayed(_open(url))  # type: ignore[assignment,misc]
     runpy.run_module("quorumlog.node", run_name="__main__")
