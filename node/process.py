@@ -24,7 +24,7 @@ from quorumlog.host.peer_identity import Refused
 from quorumlog.host.ports import StorageError
 from quorumlog.host.store import RocksStore
 from quorumlog.host.worker import ThreadWorker
-from quorumlog.raft.errors import Fatal, SetBack, StorageRefused
+from quorumlog.raft.errors import DiskRolledBack, Fatal, StorageRefused
 from quorumlog.raft.identity import StorageIdentity, adopt_voters, read_identity
 from quorumlog.raft.thread import QuorumThread
 
@@ -264,7 +264,7 @@ def _stop_at_once(error: BaseException) -> None:
 
     A node on an older copy of its disk starts again in the same process, as a node with another disk.
     """
-    if isinstance(error, SetBack):
+    if isinstance(error, DiskRolledBack):
         logger.warning("%s; starting again", error)
         logging.shutdown()
         os.execv(sys.executable, [sys.executable, *sys.orig_argv[1:]])

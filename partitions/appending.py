@@ -27,7 +27,7 @@ from .dedup.filter import originals_of_repeat, sift
 from .delays.entries import NO_TRANSACTION, Entry, Item, Kind, build_entry
 from .delays.headers import delivered_batch
 from .log.log import Log
-from .log.scan import Found
+from .log.scan import LocatedBatch
 from .producers.states import ProducerBatch
 from .replication.replica import ReplicaCore
 from .results import Appended, Role
@@ -259,7 +259,7 @@ class Appender:
         offset = base_offset
         for header, batch in batches:
             assert header.base_offset == offset, (self._status.tp, header.base_offset, offset)
-            run.append(Found(position, header.placed(offset, epoch)))
+            run.append(LocatedBatch(position, header.placed(offset, epoch)))
             pieces += stored_buffers(batch, run[-1].header)
             position = position + header.size
             offset = header.next_offset
@@ -276,7 +276,7 @@ class Appender:
         """
         status = self._status
         status.check_leads(-1)
-        status.check_sound()
+        status.check_undamaged()
         self._check_not_mirrored()
         high_watermark = self._replica.high_watermark
         offset = high_watermark if before_offset == HIGH_WATERMARK else before_offset
@@ -342,7 +342,7 @@ class Appender:
         """Raise ClusterError unless this replica leads, is undamaged, and has enough in-sync replicas for `acks=all`."""
         status = self._status
         status.check_leads(leader_epoch)
-        status.check_sound()
+        status.check_undamaged()
         replica = self._replica
         if acks == -1 and len(replica.isr) < replica.min_insync_replicas:
             raise ClusterError(

@@ -14,7 +14,7 @@ from quorumlog.wire.ids import Offset
 from quorumlog.wire.records.record import Record, iterate_records
 
 from .delays.entries import floor_in, is_entry
-from .mirroring import Placed, outcome_of, whole_batches, with_counted_entries
+from .mirroring import HeaderAndBatch, outcome_of, whole_batches, with_counted_entries
 
 KEYS = 1 << 96  # the number of possible key hashes
 UNMATCHED_MAX = 200_000  # the most unmatched keys of one log that are kept in memory
@@ -29,10 +29,10 @@ class _Side:
     def __init__(self, name: str, start: Offset) -> None:
         self.name = name
         self.offset = start  # of the next read
-        self.batches = deque[Placed]()  # read, but not compared yet
+        self.batches = deque[HeaderAndBatch]()  # read, but not compared yet
         self.unmatched: dict[int, Offset] = {}  # key hash -> offset of the key's last record so far, if the other log lacks it
         self.unmatched_entry: Offset = -1  # the last entry of delayed records that the other log lacks, and that may be needed
-        self.held: Placed | None = None  # a paired entry of delayed records that waits for the next batch
+        self.held: HeaderAndBatch | None = None  # a paired entry of delayed records that waits for the next batch
 
     def take(self, records: Buffer, aborted: Aborted) -> None:
         """Queue the committed batches of one read, and advance the read offset."""
@@ -41,7 +41,7 @@ class _Side:
         self.batches += _committed(batches, aborted)
         self.offset = new_batches[-1][0].next_offset if new_batches else self.offset
 
-    def pop(self, base_offset: Offset) -> Placed | None:
+    def pop(self, base_offset: Offset) -> HeaderAndBatch | None:
         """Remove and return the next queued batch if it begins at `base_offset`."""
         return self.batches.popleft() if self.batches and self.batches[0][0].base_offset == base_offset else None
 
@@ -127,7 +127,7 @@ class Comparison:
             for side in self._sides:
                 side.unmatched = {key: offset for key, offset in side.unmatched.items() if key in self.keys}
 
-    def _compare(self, batches: list[Placed | None]) -> None:
+    def _compare(self, batches: list[HeaderAndBatch | None]) -> None:
         is_equal = len({batch and batch[0].crc for batch in batches}) == 1
         for side, batch in zip(self._sides, batches, strict=True):
             if self._has_entries and batch is not None and is_entry(batch[0]):
@@ -140,7 +140,7 @@ class Comparison:
             for offset, record in records.items():
                 self._note_record(side, record, counterparts.get(offset))
 
-    def _note_entry(self, side: _Side, entry: Placed, *, is_matched: bool) -> None:
+    def _note_entry(self, side: _Side, entry: HeaderAndBatch, *, is_matched: bool) -> None:
         """Remember an entry of delayed records that the other log lacks, until a FLOOR entry shows that it is obsolete."""
         if (floor := floor_in(entry[1])) is not None:
             side.unmatched_entry = side.unmatched_entry if side.unmatched_entry >= floor else -1
@@ -158,14 +158,14 @@ class Comparison:
             if counterpart is None and record.value is not None:
                 side.unmatched[key] = record.offset
 
-    def _records(self, batch: Placed | None) -> dict[Offset, Record]:
+    def _records(self, batch: HeaderAndBatch | None) -> dict[Offset, Record]:
         if batch is None or batch[0].is_control:
             return {}
         records = iterate_records(batch[1], batch[0], decompressed_bytes_max=DECOMPRESSED_BYTES_MAX)
         return {record.offset: record for record in records if record.offset >= self._start}
 
 
-def _committed(batches: Iterable[Placed], aborted: Aborted) -> Iterator[Placed]:
+def _committed(batches: Iterable[HeaderAndBatch], aborted: Aborted) -> Iterator[HeaderAndBatch]:
     """Yield the batches with committed records, and the entries of delayed records."""
     upcoming = deque(sorted(aborted, key=lambda transaction: transaction[1]))
     aborting = set[int]()

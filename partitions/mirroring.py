@@ -23,7 +23,7 @@ FILLER_OFFSETS_MAX = 1 << 30
 HOLE_MAX = 1 << 42  # the largest gap that is filled; its fillers take thousands of segments
 ABSENCE_MS_MIN = 60_000  # a shorter lag makes a copy suspect, and does not stop it: each failover can take so long
 
-Placed = tuple[BatchHeader, Buffer]  # a batch, with a header that has its offset in the copy
+HeaderAndBatch = tuple[BatchHeader, Buffer]  # a batch, with a header that has its offset in the copy
 
 
 class Stopped(Exception):
@@ -33,7 +33,7 @@ class Stopped(Exception):
     """
 
 
-class Lacking(Stopped):
+class SourceBehind(Stopped):
     """The error for a source whose log ends before the copy does.
 
     That is normal for a few seconds: the source's broker may be a new leader, or a deposed one.
@@ -61,7 +61,7 @@ class Copy:
         self.source_end: Offset = -1  # the source's high watermark; -1: not known
         self.caught_up_ms = caught_up_ms
         self._goal = 0, self.caught_up_ms  # the source's end at a time; when it is reached, that time is `caught_up_ms`
-        self._held: Placed | None = None  # a paired entry that waits for the next batch
+        self._held: HeaderAndBatch | None = None  # a paired entry that waits for the next batch
         self.takes_entries = False  # whether entries of delayed records are copied; otherwise they become fillers
         self.is_beginning = False  # the copy has never caught up, so it may skip records that the source deletes
         self.is_suspect = False  # the copy may have missed a tombstone or a marker; only comparing the logs can show that
@@ -107,7 +107,7 @@ class Copy:
         if source_start > end and not self._may_skip:
             raise Stopped(f"the source has deleted the offsets {end} to {source_start - 1} before they were copied")
         if self.fetch_offset == refused:
-            raise Lacking(f"the source's log ends before offset {refused}: it was truncated, or created again")
+            raise SourceBehind(f"the source's log ends before offset {refused}: it was truncated, or created again")
 
     def take(self, records: Buffer, *, start: Offset, end: Offset, now: float, wall_ms: int) -> Appended | None:
         """Append the batches that the source returned for `fetch_offset`, with fillers for gaps. Return None if none are new.
@@ -124,7 +124,7 @@ class Copy:
             if not batches:  # the response may have had no room
                 self.source_end = end
                 if end <= last.last_offset:
-                    raise Lacking(f"the source's log ends at offset {end}, and the copy at {partition.log_end_offset}")
+                    raise SourceBehind(f"the source's log ends at offset {end}, and the copy at {partition.log_end_offset}")
                 return None
             self._compare(last, batches[0][0])
         self.source_start = max(start, self.source_start)
@@ -174,13 +174,13 @@ class Copy:
             if self._partition.transaction_start(producer_id) is not None
         ]
 
-    def _placed(self, batches: list[bytes]) -> list[Placed]:
+    def _placed(self, batches: list[bytes]) -> list[HeaderAndBatch]:
         """Assign consecutive offsets from the end of the log to batches of one record each."""
         return [
             (read_header(batch).placed(offset, -1), batch) for offset, batch in enumerate(batches, self._partition.log_end_offset)
         ]
 
-    def _skipping(self, end: Offset, wall_ms: int) -> list[Placed]:
+    def _skipping(self, end: Offset, wall_ms: int) -> list[HeaderAndBatch]:
         """Return the batches that replace the offsets up to `end`, which the source has deleted: abort markers, then fillers.
 
         The markers of the open transactions may have been among the deleted offsets.
@@ -230,7 +230,7 @@ class Copy:
                 return
         raise Diverged(f"the source has other records at offset {ours.base_offset}: it was truncated, or created again")
 
-    def _new_batches(self, batches: list[Placed], wall_ms: int) -> Iterator[Placed]:
+    def _new_batches(self, batches: list[HeaderAndBatch], wall_ms: int) -> Iterator[HeaderAndBatch]:
         """Yield the fetched batches beyond the end of the log, with fillers for the offsets that the source lacks."""
         offset = self._partition.log_end_offset
         if batches and self.is_beginning and offset < min(self.source_start, first := batches[0][0].base_offset):
@@ -271,13 +271,15 @@ class Copy:
             self._goal = (end, wall_ms)
 
 
-def with_counted_entries(held: Placed | None, batches: Iterable[Placed]) -> tuple[list[Placed], Placed | None]:
+def with_counted_entries(
+    held: HeaderAndBatch | None, batches: Iterable[HeaderAndBatch]
+) -> tuple[list[HeaderAndBatch], HeaderAndBatch | None]:
     """Convert the paired entries of delayed records for a copy: mark each as copied if it counts, or else make it a filler.
 
     The batch after an entry decides whether it counts (`delays/entries.py`). An entry at the end is therefore returned
     separately, to be passed as `held` with the next batches. Other batches are unchanged. Raises BatchError.
     """
-    converted: list[Placed] = []
+    converted: list[HeaderAndBatch] = []
     for header, batch in batches:
         if held is not None:
             converted.append(_copy_of_entry(*held, following=header))
@@ -287,12 +289,12 @@ def with_counted_entries(held: Placed | None, batches: Iterable[Placed]) -> tupl
     return converted, held
 
 
-def _copy_of_entry(header: BatchHeader, entry: Buffer, following: BatchHeader) -> Placed:
+def _copy_of_entry(header: BatchHeader, entry: Buffer, following: BatchHeader) -> HeaderAndBatch:
     batch = as_copied(entry, header) if is_completed(header, following) else filler(header.base_offset, header.next_offset, -1)
     return read_header(batch), batch
 
 
-def _without_entries(batches: list[Placed]) -> list[Placed]:
+def _without_entries(batches: list[HeaderAndBatch]) -> list[HeaderAndBatch]:
     """Replace each entry of delayed records with a filler."""
     return [next(_fillers(batch[0].base_offset, batch[0].next_offset)) if is_entry(batch[0]) else batch for batch in batches]
 
@@ -303,7 +305,7 @@ def outcome_of(header: BatchHeader, batch: Buffer) -> bool | None:
     return None if marker is None else marker.is_commit
 
 
-def whole_batches(records: Buffer) -> Iterator[Placed]:
+def whole_batches(records: Buffer) -> Iterator[HeaderAndBatch]:
     """Yield the header and bytes of each complete batch of a fetch response, and check its CRC.
 
     An incomplete batch at the end is ignored. Raises BatchError.
@@ -318,7 +320,7 @@ def whole_batches(records: Buffer) -> Iterator[Placed]:
         raise OldFormat("only v2 record batches are taken")
 
 
-def _fillers(start: Offset, end: Offset) -> Iterator[Placed]:
+def _fillers(start: Offset, end: Offset) -> Iterator[HeaderAndBatch]:
     if end - start > HOLE_MAX:
         raise Stopped(f"the source lacks the offsets {start} to {end - 1}; a mirror can skip {HOLE_MAX}")
     for offset in range(start, end, FILLER_OFFSETS_MAX):

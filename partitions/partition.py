@@ -39,7 +39,7 @@ from .log.directory import Location, directory_name
 from .log.log import Log, open_log
 from .log.recovery import RecoveryReport
 from .log.retention import is_expired, retained_from
-from .log.unsaved import Unsaved
+from .log.unsaved import PendingSyncs
 from .producers.states import ProducerState
 from .reading import Reader
 from .remote.retention import is_locally_expired, local_start
@@ -111,7 +111,7 @@ class Partition:
         settings: PartitionSettings,
         wall_ms: int,
         is_blank: bool = False,
-        unsaved: Unsaved | None = None,
+        unsaved: PendingSyncs | None = None,
         journal: Journal | None = None,
     ) -> "Partition":
         """Recover a partition's log from disk, or create a new one. The attributes `recovery` and `damage` have the findings.

@@ -70,7 +70,7 @@ class Reader:
         else:
             status.check_leads(current_leader_epoch)
             if last_fetched_epoch >= 0:
-                status.check_sound()
+                status.check_undamaged()
                 if (diverging := log.divergence(last_fetched_epoch, offset)) is not None:
                     return self._result([], 0, offset, diverging)
         start_offset = log.start_offset if up_to_end or self._tier.recorded is None else self._tier.start_offset
@@ -82,7 +82,7 @@ class Reader:
         limit = log.end_offset if up_to_end else self._readable_end(isolation_committed)
         if max_bytes <= 0 or offset >= limit:
             if up_to_end and offset >= limit:
-                status.check_sound()
+                status.check_undamaged()
             return self._result([], 0, offset, None)
         if offset < log.start_offset:
             batches, aborted = read_remote(self._tier, log, offset, limit=limit, max_bytes=max_bytes, prefetched=prefetched)
@@ -128,7 +128,7 @@ class Reader:
         status = self._status
         log = self._log
         status.check_leads(current_leader_epoch)
-        status.check_sound()
+        status.check_undamaged()
         if epoch > self._replica.leader_epoch or epoch < 0:
             return EpochEnd(-1, -1)
         if epoch == self._replica.leader_epoch:
@@ -191,7 +191,7 @@ class Reader:
         status = self._status
         if leader_epoch >= 0:
             status.check_epoch(leader_epoch)
-        status.check_sound()
+        status.check_undamaged()
         if not status.is_matched or status.node_id not in self._replica.isr:
             raise ClusterError(
                 ErrorCode.not_leader_or_follower,

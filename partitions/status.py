@@ -122,7 +122,7 @@ class Status:
             raise ClusterError(ErrorCode.not_leader_or_follower, f"{self.tp}: node {self.node_id} is {self.role.value}")
         if leader_epoch != self._replica.leader_epoch or self.damage is not None:
             self.check_epoch(leader_epoch)
-            self.check_sound()
+            self.check_undamaged()
 
     def check_epoch(self, leader_epoch: LeaderEpoch) -> None:
         """Raise FENCED_LEADER_EPOCH if `leader_epoch` is older than the current one, or UNKNOWN_LEADER_EPOCH if it is newer."""
@@ -131,7 +131,7 @@ class Status:
             code = ErrorCode.fenced_leader_epoch if leader_epoch < current else ErrorCode.unknown_leader_epoch
             raise ClusterError(code, f"{self.tp}: leader epoch {leader_epoch}, it is {current} here")
 
-    def check_sound(self) -> None:
+    def check_undamaged(self) -> None:
         """Raise KAFKA_STORAGE_ERROR if the log is damaged or has a torn tail."""
         if self.damage is not None:
             raise ClusterError(

@@ -16,7 +16,7 @@ class Fatal(BaseException):
     """
 
 
-class SetBack(Fatal):
+class DiskRolledBack(Fatal):
     """The fatal error of a voter whose disk was rolled back to an older copy, and so lacks entries that the voter acknowledged.
 
     The Quorum gives the disk a new storage id, so the cluster treats it as another disk. The process must restart.

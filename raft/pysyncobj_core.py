@@ -46,7 +46,7 @@ class CoreOwner(Protocol):
 
     def send(self, peer: int, message: Message) -> bool: ...
 
-    def may_stand(self) -> bool:
+    def may_campaign(self) -> bool:
         """Return whether this voter may become a candidate now. Called at each tick after the election timer has fired."""
         ...
 
@@ -139,7 +139,7 @@ class Core:
         library._SyncObj__votedForNodeId = journal.vote
         # The commit index is volatile in Raft, and not trusted after a crash: a leader commits again, a voter applies again.
         library._SyncObj__raftCommitIndex = journal.first.index
-        library._SyncObj__connectedToAnyone = owner.may_stand
+        library._SyncObj__connectedToAnyone = owner.may_campaign
         library._SyncObj__sendAppendEntries = self._replicate
         library._SyncObj__applyLogEntries = owner.apply_committed
         library._SyncObj__tryLogCompaction = owner.compact_log
@@ -210,7 +210,7 @@ class Core:
         """Make a leader's next tick send to the followers, without waiting for the next heartbeat."""
         self._library._SyncObj__newAppendEntriesTime = AT_ONCE
 
-    def stand_by(self, deadline: float) -> None:
+    def schedule_election(self, deadline: float) -> None:
         """Make the election timer fire at `deadline` at the latest."""
         self._library._SyncObj__raftElectionDeadline = min(self._library._SyncObj__raftElectionDeadline, deadline)
 

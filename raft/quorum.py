@@ -16,7 +16,7 @@ from quorumlog.host.ports import Clock, Disk, KVStore
 from quorumlog.raft.config import QuorumConfig
 from quorumlog.raft.engine.engine import Engine
 from quorumlog.raft.engine.parts import Parts
-from quorumlog.raft.errors import Fatal, SetBack
+from quorumlog.raft.errors import DiskRolledBack, Fatal
 from quorumlog.raft.identity import StorageIdentity, renew_storage_id, require_identity, require_voters
 from quorumlog.raft.journal import Journal
 from quorumlog.raft.messages import decode
@@ -66,7 +66,8 @@ class Quorum:
     def _entered(self) -> Iterator[None]:
         """Guard a call into the engine: give pysyncobj this quorum's clock and random numbers, and stop for good on Fatal.
 
-        After Fatal every call raises, because the memory may differ from what is durable. SetBack also renews the storage id.
+        After Fatal every call raises, because the memory may differ from what is durable. DiskRolledBack also renews the
+        storage id.
         """
         if self._stopped_by is not None:
             raise Fatal(f"the quorum has stopped: {self._stopped_by}")
@@ -75,7 +76,7 @@ class Quorum:
                 yield
         except Fatal as fatal:
             self._stopped_by = str(fatal)
-            if isinstance(fatal, SetBack):
+            if isinstance(fatal, DiskRolledBack):
                 renew_storage_id(self._store, str(UUID(int=self._rng.getrandbits(128), version=4)))
             raise
 

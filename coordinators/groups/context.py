@@ -11,7 +11,7 @@ from quorumlog.metadata.image import Image
 from ..journal import Journal
 from ..timers import Timers
 from .codec import Record
-from .holds import Holds
+from .holds import PartitionGate
 
 
 class Group(Protocol):
@@ -69,6 +69,6 @@ class Context:
     journal: Journal[Record]
     record_bytes_max: int = 1_000_000
     """The maximum size of a record, key and value together. A request that needs more must be refused before it is decided."""
-    holds: Holds = field(default_factory=Holds)
+    holds: PartitionGate = field(default_factory=PartitionGate)
     timers: Timers = field(default_factory=Timers)
     groups: dict[str, Group] = field(default_factory=dict)

@@ -23,7 +23,7 @@ class _Wait(Value, frozen=True):
     members: frozenset[str]  # if none of them remains, the group has restarted, and so does the wait
 
 
-class Holds:
+class PartitionGate:
     """The gate that keeps a topic's new partitions from groups that have not finished the parent partitions.
 
     It is owned by the shard's Context.

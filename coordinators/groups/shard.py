@@ -28,7 +28,7 @@ from .codec import CorruptRecord, Record, decode_record, encode_record
 from .consumer.group import ConsumerGroup
 from .consumer.groups import ConsumerGroups
 from .context import Context
-from .holds import Holds
+from .holds import PartitionGate
 from .offsets import CopiedOffset, Offsets, WantedGroup
 from .readers import Reader, readers_of
 from .records import GroupMetadata, OffsetCommit
@@ -50,7 +50,7 @@ class GroupShard:
 
     def __init__(self, image: Image, *, config_of: Callable[[str], GroupConfig], new_uuid: Callable[[], UUID]) -> None:
         self.journal = Journal(encode_record, self._replay, self._replay_pending)
-        self._context = context = Context(image, config_of, new_uuid, self.journal, holds=Holds(self._position))
+        self._context = context = Context(image, config_of, new_uuid, self.journal, holds=PartitionGate(self._position))
         self._offsets = Offsets(context)
         self._children = Children(context, self._offsets)
         self._classic = ClassicGroups(context)
@@ -261,7 +261,7 @@ class GroupShard:
     @decides
     def delete_group(self, group_id: str, waiter: Waiter) -> None:
         """Handle DeleteGroups for one group, and delete its offsets with it."""
-        self._positions.check_no_letters(group_id)
+        self._positions.check_no_pending_dead_letters(group_id)
         self._offsets.delete_group(group_id, waiter)
 
     def describe(self, group_id: str) -> Body:

@@ -30,7 +30,7 @@ from ..results import Body, Result
 from ..timers import Key, Timers
 from .records import TransactionRecord, decode_transaction, encode_transaction
 from .state import EPOCH_BUMPS_FROM, EPOCH_LAST, NO_EPOCH, NO_PRODUCER, Producer, Transaction, TransactionState
-from .transactions import EndDecided, Requested, TransactionConfig
+from .transactions import EndDecided, TransactionConfig, TransactionRequest
 
 EXPIRY: Key = ("expiry",)
 EXPIRED_MAX = 2_000  # transactional ids that one step deletes, so that requests are served between the steps
@@ -98,13 +98,13 @@ class TransactionShard:
 
     # --- InitProducerId
 
-    def needs_producer_id_to_begin(self, requested: Requested) -> bool:
+    def needs_producer_id_to_begin(self, requested: TransactionRequest) -> bool:
         """Return whether `init_producer` needs an unused producer id, which the caller must then obtain first."""
         transaction = self._transactions.get(requested.transactional_id)
         return transaction is None or (transaction.state.is_idle and transaction.is_exhausted)
 
     @decides
-    def init_producer(self, requested: Requested, *, timeout_ms: int, spare_id: int | None, wall_ms: int) -> None:
+    def init_producer(self, requested: TransactionRequest, *, timeout_ms: int, spare_id: int | None, wall_ms: int) -> None:
         """Handle InitProducerId: give the requester a producer id and epoch that fence earlier producers.
 
         If a transaction is open, abort it and reply CONCURRENT_TRANSACTIONS, so that the client retries. `spare_id` is an unused
@@ -129,7 +129,7 @@ class TransactionShard:
         self._log(requested, transaction.initialized(producer, last_epoch=last_epoch, timeout_ms=timeout_ms, wall_ms=wall_ms))
         self.journal.reply(requested.waiter, {"producer_id": producer.producer_id, "producer_epoch": producer.epoch})
 
-    def _fence(self, requested: Requested, transaction: Transaction, wall_ms: int) -> None:
+    def _fence(self, requested: TransactionRequest, transaction: Transaction, wall_ms: int) -> None:
         """Abort the open transaction of the previous producer, and reply that the new producer must retry InitProducerId."""
         if requested.producer is not None and requested.producer.epoch != transaction.epoch:
             raise _fenced_error(requested, transaction)
@@ -148,7 +148,9 @@ class TransactionShard:
     # --- partitions
 
     @decides
-    def add_partitions(self, requested: Requested, partitions: Collection[TopicPartition], now: float, wall_ms: int) -> None:
+    def add_partitions(
+        self, requested: TransactionRequest, partitions: Collection[TopicPartition], now: float, wall_ms: int
+    ) -> None:
         """Add partitions to the producer's transaction, and begin one if none is open.
 
         This serves AddPartitionsToTxn, and AddOffsetsToTxn with the partition that stores the group's offsets.
@@ -166,7 +168,7 @@ class TransactionShard:
         self.journal.reply(requested.waiter, {"error_code": ErrorCode.none})
 
     @decides
-    def verify_partitions(self, requested: Requested, partitions: Collection[TopicPartition]) -> None:
+    def verify_partitions(self, requested: TransactionRequest, partitions: Collection[TopicPartition]) -> None:
         """Reply, for each partition, whether it belongs to the producer's open transaction.
 
         A leader requests this before it appends the first batch of a transaction (KIP-890).
@@ -182,7 +184,7 @@ class TransactionShard:
         }
         self.journal.reply(requested.waiter, {"error_code": ErrorCode.none, "codes": codes})
 
-    def _check_size(self, requested: Requested, transaction: Transaction) -> None:
+    def _check_size(self, requested: TransactionRequest, transaction: Transaction) -> None:
         """Raise UNKNOWN_SERVER_ERROR if the transaction's record would be too large to log."""
         record = encode_transaction(TransactionRecord(requested.transactional_id, transaction))
         size = len(record.key) + len(record.value or b"")
@@ -195,7 +197,7 @@ class TransactionShard:
 
     # --- EndTxn
 
-    def needs_producer_id_to_end(self, requested: Requested, client_version: int) -> bool:
+    def needs_producer_id_to_end(self, requested: TransactionRequest, client_version: int) -> bool:
         """Return whether `end` needs an unused producer id, because its epoch bump exhausts the current one."""
         transaction = self._transactions.get(requested.transactional_id)
         return (
@@ -206,7 +208,9 @@ class TransactionShard:
         )
 
     @decides
-    def end(self, requested: Requested, *, is_commit: bool, client_version: int, spare_id: int | None, wall_ms: int) -> None:
+    def end(
+        self, requested: TransactionRequest, *, is_commit: bool, client_version: int, spare_id: int | None, wall_ms: int
+    ) -> None:
         """Handle EndTxn: log the decision to commit or abort, and request the markers.
 
         A retry of a completed EndTxn gets the same response again. `spare_id` is an unused producer id, for when the epochs are
@@ -236,7 +240,7 @@ class TransactionShard:
             self._abort_empty(requested, ended, wall_ms)
         self._reply_end(requested, ended)
 
-    def _abort_empty(self, requested: Requested, ended: Transaction, wall_ms: int) -> None:
+    def _abort_empty(self, requested: TransactionRequest, ended: Transaction, wall_ms: int) -> None:
         """Log an abort and its completion at once, for a transaction that has no partitions.
 
         In version 2, a producer may abort without knowing whether a transaction has begun. That only raises its epoch.
@@ -246,7 +250,7 @@ class TransactionShard:
         self._log(requested, ended.completed(wall_ms))
 
     def _error_while_ending(
-        self, requested: Requested, transaction: Transaction, is_repeat: bool, is_commit: bool
+        self, requested: TransactionRequest, transaction: Transaction, is_repeat: bool, is_commit: bool
     ) -> ClusterError:
         """Return the error for an EndTxn that arrives while the markers of the last decision are still being written.
 
@@ -270,7 +274,7 @@ class TransactionShard:
         self._timers.cancel(_timeout_key(transactional_id))
         self.journal.effect(EndDecided(transactional_id, ended, reason))
 
-    def _reply_end(self, requested: Requested, transaction: Transaction) -> None:
+    def _reply_end(self, requested: TransactionRequest, transaction: Transaction) -> None:
         """Reply to EndTxn with the producer id and epoch for the next transaction. Only v5 and later carry them."""
         producer = transaction.producer
         if transaction.next_producer_id != NO_PRODUCER:
@@ -281,7 +285,7 @@ class TransactionShard:
         )
 
     @decides
-    def complete(self, requested: Requested, wall_ms: int) -> None:
+    def complete(self, requested: TransactionRequest, wall_ms: int) -> None:
         """Log that a transaction is complete, after all its markers are written.
 
         Nothing is logged unless the transaction is ending with exactly this producer id and epoch.
@@ -368,10 +372,10 @@ class TransactionShard:
 
     # --- helpers
 
-    def _log(self, requested: Requested, transaction: Transaction) -> None:
+    def _log(self, requested: TransactionRequest, transaction: Transaction) -> None:
         self.journal.log(TransactionRecord(requested.transactional_id, transaction))
 
-    def _existing(self, requested: Requested) -> Transaction:
+    def _existing(self, requested: TransactionRequest) -> Transaction:
         """Return the state of the request's transactional id. Raises INVALID_PRODUCER_ID_MAPPING if the id is unknown."""
         transaction = self._transactions.get(requested.transactional_id)
         if transaction is None:
@@ -380,7 +384,7 @@ class TransactionShard:
             )
         return transaction
 
-    def _check_producer(self, requested: Requested, transaction: Transaction) -> None:
+    def _check_producer(self, requested: TransactionRequest, transaction: Transaction) -> None:
         """Raise INVALID_PRODUCER_ID_MAPPING or PRODUCER_FENCED unless the request has the current producer id and epoch."""
         assert requested.producer is not None
         if requested.producer.producer_id != transaction.producer_id:
@@ -402,7 +406,7 @@ def _is_valid_producer_id(expected: Producer, transaction: Transaction) -> bool:
     return expected.producer_id == transaction.previous_producer_id and expected.epoch >= EPOCH_LAST
 
 
-def _next_producer(requested: Requested, transaction: Transaction, spare_id: int | None) -> tuple[Producer, int]:
+def _next_producer(requested: TransactionRequest, transaction: Transaction, spare_id: int | None) -> tuple[Producer, int]:
     """Return the producer id and epoch that InitProducerId assigns, and the epoch with which it may be retried.
 
     The transactional id must be idle. Raises PRODUCER_FENCED if the request has an outdated epoch.
@@ -420,7 +424,7 @@ def _next_producer(requested: Requested, transaction: Transaction, spare_id: int
     return Producer(transaction.producer_id, transaction.epoch + 1), last_epoch
 
 
-def _is_repeated_end(requested: Requested, transaction: Transaction, client_version: int) -> bool:
+def _is_repeated_end(requested: TransactionRequest, transaction: Transaction, client_version: int) -> bool:
     """Return whether an EndTxn request appears to be a retry of the one that ended the last transaction.
 
     In version 2, a retry has the epoch before the current one. Version 1 can only guess: a request of the current producer counts
@@ -437,7 +441,7 @@ def _is_repeated_end(requested: Requested, transaction: Transaction, client_vers
     return transaction.state.is_complete and was_last and transaction.epoch == 0
 
 
-def _checked_spare(requested: Requested, spare_id: int | None) -> int:
+def _checked_spare(requested: TransactionRequest, spare_id: int | None) -> int:
     """Return the unused producer id, or raise CONCURRENT_TRANSACTIONS if the caller has not supplied one."""
     if spare_id is None:  # the transaction has changed since the caller read it
         raise ClusterError(
@@ -451,7 +455,7 @@ def _timeout_key(transactional_id: str) -> Key:
     return ("timeout", transactional_id)
 
 
-def _fenced_error(requested: Requested, transaction: Transaction) -> ClusterError:
+def _fenced_error(requested: TransactionRequest, transaction: Transaction) -> ClusterError:
     assert requested.producer is not None
     return ClusterError(
         ErrorCode.producer_fenced,
@@ -460,14 +464,14 @@ def _fenced_error(requested: Requested, transaction: Transaction) -> ClusterErro
     )
 
 
-def _concurrent_error(requested: Requested, transaction: Transaction) -> ClusterError:
+def _concurrent_error(requested: TransactionRequest, transaction: Transaction) -> ClusterError:
     return ClusterError(
         ErrorCode.concurrent_transactions,
         f"the transaction of {requested.transactional_id!r} is {transaction.state.title}",
     )
 
 
-def _misplaced(requested: Requested, transaction: Transaction) -> ClusterError:
+def _misplaced(requested: TransactionRequest, transaction: Transaction) -> ClusterError:
     """Return the INVALID_TXN_STATE error for an EndTxn that the transaction's state does not allow."""
     return ClusterError(
         ErrorCode.invalid_txn_state,

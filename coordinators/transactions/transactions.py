@@ -21,7 +21,7 @@ class EndDecided(Value, frozen=True):
     """Why the coordinator aborts the transaction; empty if the producer ended it. Not logged, so a new coordinator lacks it."""
 
 
-class Requested(Value, frozen=True):
+class TransactionRequest(Value, frozen=True):
     """The common part of each request to a transaction shard: its waiter, transactional id and producer.
 
     `producer` is the producer id and epoch that the client has sent, or None if it has none yet.

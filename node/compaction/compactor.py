@@ -14,7 +14,7 @@ from collections.abc import Callable, Coroutine
 from typing import Any
 
 from quorumlog.host.ports import Clock, KVStore, Worker
-from quorumlog.partitions.compaction.compaction import Cleaning
+from quorumlog.partitions.compaction.compaction import RunningPass
 from quorumlog.partitions.compaction.job import CleanedLog
 from quorumlog.partitions.log.scan import DamagedBatch
 from quorumlog.partitions.partition import Partition
@@ -234,7 +234,7 @@ class _Runner:
             self._idle.set()
             self._owner.changes.note(partition)  # it has other segments
 
-    def _begun(self, partition: Partition) -> Cleaning | None:
+    def _begun(self, partition: Partition) -> RunningPass | None:
         """Plan a pass over the partition's log, or return None if it needs none any more."""
         owner = self._owner
         wall_ms = owner.clock.wall_ms()
@@ -244,7 +244,7 @@ class _Runner:
         load = float(owner.setting("log.cleaner.io.buffer.load.factor"))
         return partition.compaction.begin(wall_ms, map_bytes=map_bytes, map_load=load)
 
-    async def _work(self, partition: Partition, cleaning: Cleaning) -> None:
+    async def _work(self, partition: Partition, cleaning: RunningPass) -> None:
         """Run the planned pass in the cleaner, and swap each new segment into the log."""
         owner = self._owner
         self._bytes_per_s = owner.bytes_per_s

@@ -15,7 +15,7 @@ from itertools import count
 from quorumlog.coordinators.results import Result, Waiter
 from quorumlog.coordinators.transactions.shard import TransactionShard
 from quorumlog.coordinators.transactions.state import Producer, Transaction
-from quorumlog.coordinators.transactions.transactions import EndDecided, Requested, TransactionConfig
+from quorumlog.coordinators.transactions.transactions import EndDecided, TransactionConfig, TransactionRequest
 from quorumlog.host.ports import PeerGone
 from quorumlog.host.sleep import sleep
 from quorumlog.metadata.configs.tenant import Tenant, tenants_of
@@ -110,7 +110,7 @@ class TransactionCoordinator(Coordinator[LedTransactions]):
 
     async def init_producer(self, transactional_id: str, timeout_ms: int, expected: Producer | None) -> Outcome:
         """Give a transactional producer its id and a new epoch (InitProducerId). A refusal is returned as a ClusterError."""
-        requested = Requested(0, transactional_id, expected)
+        requested = TransactionRequest(0, transactional_id, expected)
         try:
             led = self.led_by_us(transactional_id)
             spare_id = await self._spare_id(led.loaded().needs_producer_id_to_begin(requested))
@@ -120,7 +120,7 @@ class TransactionCoordinator(Coordinator[LedTransactions]):
         def init(shard: TransactionShard, waiter: Waiter) -> Result:
             if transactional_id not in shard.names:
                 self._limit.check_new(transactional_id)
-            requested = Requested(waiter, transactional_id, expected)
+            requested = TransactionRequest(waiter, transactional_id, expected)
             return shard.init_producer(requested, timeout_ms=timeout_ms, spare_id=spare_id, wall_ms=self._clock.wall_ms())
 
         return await self._submit(transactional_id, init)
@@ -134,7 +134,7 @@ class TransactionCoordinator(Coordinator[LedTransactions]):
         """
 
         def add(shard: TransactionShard, waiter: Waiter) -> Result:
-            requested = Requested(waiter, transactional_id, producer)
+            requested = TransactionRequest(waiter, transactional_id, producer)
             if only_verify:
                 return shard.verify_partitions(requested, partitions)
             return shard.add_partitions(requested, partitions, self._clock.now(), self._clock.wall_ms())
@@ -143,7 +143,7 @@ class TransactionCoordinator(Coordinator[LedTransactions]):
 
     async def end(self, transactional_id: str, producer: Producer, *, is_commit: bool, client_version: int) -> Outcome:
         """Commit or abort a producer's transaction (EndTxn). The reply comes when the decision is committed; markers follow."""
-        requested = Requested(0, transactional_id, producer)
+        requested = TransactionRequest(0, transactional_id, producer)
         try:
             led = self.led_by_us(transactional_id)
             spare_id = await self._spare_id(led.loaded().needs_producer_id_to_end(requested, client_version))
@@ -151,7 +151,7 @@ class TransactionCoordinator(Coordinator[LedTransactions]):
             return error
 
         def end(shard: TransactionShard, waiter: Waiter) -> Result:
-            requested = Requested(waiter, transactional_id, producer)
+            requested = TransactionRequest(waiter, transactional_id, producer)
             wall_ms = self._clock.wall_ms()
             return shard.end(requested, is_commit=is_commit, client_version=client_version, spare_id=spare_id, wall_ms=wall_ms)
 
@@ -264,7 +264,7 @@ class TransactionCoordinator(Coordinator[LedTransactions]):
         """Log that the transaction is complete. Return False if the shard cannot log at present."""
 
         def complete(shard: TransactionShard, waiter: Waiter) -> Result:
-            requested = Requested(waiter, effect.transactional_id, effect.transaction.producer)
+            requested = TransactionRequest(waiter, effect.transactional_id, effect.transaction.producer)
             return shard.complete(requested, self._clock.wall_ms())
 
         try:

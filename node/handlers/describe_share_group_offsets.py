@@ -17,17 +17,19 @@ from ..kafka.services import ShareServices
 from .shared.authorized_operations import may_describe
 from .shared.groups import check_group_id
 
-Requested = Call[requests.DescribeShareGroupOffsets]
+TransactionRequest = Call[requests.DescribeShareGroupOffsets]
 NOT_BEGUN = Inspected(None, None)
 
 
-async def handle_describe_share_group_offsets(services: ShareServices, call: Requested) -> responses.DescribeShareGroupOffsets:
+async def handle_describe_share_group_offsets(
+    services: ShareServices, call: TransactionRequest
+) -> responses.DescribeShareGroupOffsets:
     groups = {group.group_id: group for group in call.message.groups}
     return {"groups": [await _group(services, call, group) for group in groups.values()]}
 
 
 async def _group(
-    services: ShareServices, call: Requested, group: requests.DescribeShareGroupOffsetsGroup
+    services: ShareServices, call: TransactionRequest, group: requests.DescribeShareGroupOffsetsGroup
 ) -> responses.DescribeShareGroupOffsetsGroup:
     """Return the start offsets and the lag of one share group: for the requested topics, or else for all visible ones."""
     try:
@@ -47,7 +49,7 @@ async def _group(
 
 
 def _topic(
-    services: ShareServices, call: Requested, name: str, indexes: list[int], positions: dict[TopicPartition, Inspected]
+    services: ShareServices, call: TransactionRequest, name: str, indexes: list[int], positions: dict[TopicPartition, Inspected]
 ) -> responses.DescribeShareGroupOffsetsGroupTopic:
     """Return a share group's start offsets and lag in the given partitions of a topic, or an authorization error for each."""
     if services.authorizer.refuses(call.client, Operation.DESCRIBE, ResourceType.TOPIC, name):

@@ -58,7 +58,7 @@ def handle_share_fetch(services: ShareServices, call: Call[requests.ShareFetch])
         shares.summons.review(session.group_id)
     acknowledged = acknowledge(services, call, session, is_fetch=True)
     config = shares.config_of(session.group_id)
-    has_no_jobs = message.max_records > 0 and (session.asks_in_turn or message.share_session_epoch == INITIAL_EPOCH)
+    has_no_jobs = message.max_records > 0 and (session.fetches_one_node_at_a_time or message.share_session_epoch == INITIAL_EPOCH)
     # If an idle member still holds locks, its client has lost an acknowledgment. The locks would keep it from getting new jobs.
     if config.limits_members and has_no_jobs:
         shares.release(session)
@@ -154,7 +154,7 @@ class ShareFetch:
         """Acquire records from one share partition within the byte limit `room`, and return their size in bytes."""
         if not self._session.may_fetch_ahead or self._config.is_pushed:  # a gateway first renews the locks that it knows
             share.take_back(self._session.member_id)
-        if self._config.limits_members and not self._session.asks_in_turn:
+        if self._config.limits_members and not self._session.fetches_one_node_at_a_time:
             image = self._services.image
             self._demand.turns = min(len(image.brokers), len(image.topics[share.partition.tp.topic].partitions))
         try:
@@ -221,7 +221,7 @@ class ShareFetch:
         image = self._services.image
         if self._demand.records <= 0:  # the member is at its limit, and its acknowledgments wait for this response
             return max(SHORT_WAIT_S, (self._services.clock.now() - self._session.served_at) / 10)
-        if not self._session.asks_in_turn or len(image.brokers) == 1:
+        if not self._session.fetches_one_node_at_a_time or len(image.brokers) == 1:
             return WAIT_MAX_S
         if image.level < QUEUES:  # without summons, the member gets one record of a key per round over the nodes
             return SHORT_WAIT_S if self._config.share_ordering == "key" else WAIT_MAX_S

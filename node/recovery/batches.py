@@ -32,14 +32,14 @@ Open = dict[int, list[int]]  # transactions without a marker: producer id -> fir
 
 
 def endings(
-    open_ones: Open, committed: Container[int], end: Offset, leader_epoch: LeaderEpoch, wall_ms: int
+    open_transactions: Open, committed: Container[int], end: Offset, leader_epoch: LeaderEpoch, wall_ms: int
 ) -> tuple[bytes, list[AbortedTransaction]]:
     """Build the markers that end the open transactions of a partition, at the offsets from `end` on.
 
     The transactions of the `committed` producers are committed, and all others are aborted. Returns the markers, and the
     descriptions of the aborted transactions.
     """
-    ordered = sorted(open_ones.items(), key=lambda item: item[1])
+    ordered = sorted(open_transactions.items(), key=lambda item: item[1])
     # The last stable offset after each marker: the start of the next open transaction, or the end of the log.
     stable_offsets = [first_offset for _, (first_offset, *_) in ordered[1:]] + [end + len(ordered)]
     markers = []

@@ -64,7 +64,7 @@ class Completion:
     def _endings(self, copied: Copied) -> tuple[bytes, list[AbortedTransaction]]:
         """Return the markers that end the partition's open transactions, and the transactions that they abort."""
         source = copied.source
-        open_transactions = copied.progress.trace.open_ones
+        open_transactions = copied.progress.trace.open_transactions
         return endings(open_transactions, copied.committed, source.end_offset, source.leader_epoch, self._plan.wall_ms)
 
     # --- tiered partitions
@@ -168,7 +168,7 @@ class Completion:
         source = copied.source
         shard = SchemaShard()
         await self._replay(copied, shard)
-        end = source.end_offset + len(copied.progress.trace.open_ones)  # after the markers
+        end = source.end_offset + len(copied.progress.trace.open_transactions)  # after the markers
         await self._add_piece(copied, "ids", skipped_schema_ids(shard.state, end, source.leader_epoch, self._plan.wall_ms))
 
     async def _rewrite_groups(self, copied: Copied, ends: Ends) -> None:

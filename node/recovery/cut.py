@@ -48,7 +48,7 @@ class Commit:
     parts: dict[TopicIdPartition, Part] = field(default_factory=dict)  # only the partitions whose marker is in the bucket
 
 
-class Reach:
+class UploadCoverage:
     """A view of the upload watermarks that says in which partitions the bucket may lack a given transaction."""
 
     def __init__(self, watermarks: UploadWatermarks, uploaded: Collection[TopicIdPartition], image_index: int) -> None:
@@ -107,7 +107,7 @@ class Cut:
     committed: set[tuple[TopicIdPartition, int]] = field(default_factory=set)
 
 
-def find_cut(commits: Collection[Commit], reach: Reach, fixed_to: Mapping[TopicIdPartition, Offset]) -> Cut:
+def find_cut(commits: Collection[Commit], reach: UploadCoverage, fixed_to: Mapping[TopicIdPartition, Offset]) -> Cut:
     """Return the greatest partition ends at which no transaction is restored in part. The module's docstring has an example.
 
     `fixed_to` has the lowest offset at which each partition may end. An incomplete transaction with records below it cannot be
@@ -143,17 +143,17 @@ def find_cut(commits: Collection[Commit], reach: Reach, fixed_to: Mapping[TopicI
     return cut
 
 
-def may_have_remains(commit: Commit, forgotten_ms: Mapping[TopicIdPartition, int]) -> bool:
+def may_have_remains(commit: Commit, markers_expired_until_ms: Mapping[TopicIdPartition, int]) -> bool:
     """Return whether a removed transaction may still have effects in a partition that no longer has its records.
 
-    Such effects are delayed records and deleted keys. `forgotten_ms` is `Survey.forgotten_ms`.
+    Such effects are delayed records and deleted keys. `markers_expired_until_ms` is `Survey.markers_expired_until_ms`.
     """
     without_records = (
         partition
-        for partition in commit.note.places or forgotten_ms
+        for partition in commit.note.places or markers_expired_until_ms
         if partition not in commit.parts or not commit.parts[partition].end
     )
-    return any(commit.note.decided_ms <= forgotten_ms.get(partition, -1) for partition in without_records)
+    return any(commit.note.decided_ms <= markers_expired_until_ms.get(partition, -1) for partition in without_records)
 
 
 def _by_end(commits: Iterable[Commit]) -> dict[TopicIdPartition, list[Commit]]:

@@ -17,7 +17,7 @@ from .copied import Copied
 from .cut import Commit, Cut, find_cut, may_have_remains
 from .parallel import each_partition
 from .survey import Survey
-from .trace import Marked
+from .trace import CommitMarker
 
 
 class Cutting:
@@ -46,8 +46,8 @@ class Cutting:
             since_ms = needed_ms
             cut = find_cut(await self._commits(since_ms), self._survey.reach, fixed_to)
             needed_ms = min((commit.note.decided_ms for commit in (*cut.removed, *cut.partial)), default=since_ms)
-        forgotten_ms = self._survey.forgotten_ms
-        cut.partial += (commit for commit in cut.removed if may_have_remains(commit, forgotten_ms))
+        markers_expired_until_ms = self._survey.markers_expired_until_ms
+        cut.partial += (commit for commit in cut.removed if may_have_remains(commit, markers_expired_until_ms))
         return cut
 
     async def apply(self, cut: Cut) -> None:
@@ -57,7 +57,7 @@ class Cutting:
             await self._shorten(copied, cut.ends[copied.source.place])
             copied.committed = {
                 producer_id
-                for producer_id in copied.progress.trace.open_ones
+                for producer_id in copied.progress.trace.open_transactions
                 if (copied.source.place, producer_id) in cut.committed
             }
 
@@ -73,7 +73,7 @@ class Cutting:
                 commit.parts.setdefault(copied.source.place, marker.part)  # a marker can be written twice
         return list(commits.values())
 
-    async def _markers(self, copied: Copied, since_ms: int) -> list[Marked]:
+    async def _markers(self, copied: Copied, since_ms: int) -> list[CommitMarker]:
         """Return a partition's commit markers from `since_ms` on, and some earlier ones: it rereads from a saved trace."""
         progress = copied.progress
         markers = []

@@ -41,14 +41,14 @@ def expired_markers(found: Survey, partitions: Sequence[Copied]) -> InDoubtTrans
     logs = [
         source.log
         for source in found.sources
-        if source.log and source.place in found.forgotten_ms and source.place not in mirrored
+        if source.log and source.place in found.markers_expired_until_ms and source.place not in mirrored
     ]
     committed_ms = max((log.committed_ms or 0 for log in logs), default=0)
     if TRANSACTIONS_TOPIC not in found.image.topics and not committed_ms:
         return None
     confirmed_ms = {partition: time_ms for partition, time_ms in _confirmed_ms(found).items() if partition not in mirrored}
     if found.reach is None:
-        return _in_doubt(found.forgotten_ms | _compacted_ms(partitions), confirmed_ms)
+        return _in_doubt(found.markers_expired_until_ms | _compacted_ms(partitions), confirmed_ms)
     # If the watermarks themselves are out of date, only a marker or its recorded time shows that there were later decisions.
     decided_ms = max({copied.progress.doubted_ms for copied in partitions} - {maxsize} | {committed_ms})
     behind = {
@@ -56,7 +56,7 @@ def expired_markers(found: Survey, partitions: Sequence[Copied]) -> InDoubtTrans
         for partition, time_ms in confirmed_ms.items()
         if found.reach.is_behind(partition) or time_ms < decided_ms
     }
-    return _in_doubt(found.forgotten_ms, behind)
+    return _in_doubt(found.markers_expired_until_ms, behind)
 
 
 def _in_doubt(

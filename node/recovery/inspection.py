@@ -18,7 +18,7 @@ from .survey import Extent, Source, Survey, cause_of
 async def inspect(old: ObjectStore, found: Survey) -> list[str]:
     """Return a line for each object under the old prefix that is missing or has the wrong size.
 
-    It also sets the extent of each tiered source, and updates `Survey.forgotten_ms`.
+    It also sets the extent of each tiered source, and updates `Survey.markers_expired_until_ms`.
     """
     request_slots = asyncio.Semaphore(REQUESTS_AT_ONCE)
 

@@ -246,7 +246,9 @@ class Restoration:
         completion = Completion(self._new, plan)
         await completion.run(partitions)
         report.groups = len(completion.groups)
-        report.aborted_transactions = sum(len(copied.progress.trace.open_ones) - len(copied.committed) for copied in partitions)
+        report.aborted_transactions = sum(
+            len(copied.progress.trace.open_transactions) - len(copied.committed) for copied in partitions
+        )
         report.notes += [
             f"group {group} had read beyond what is restored: it continues at the end"
             for group in sorted(completion.groups_ahead)

@@ -28,7 +28,7 @@ from quorumlog.partitions.remote.sealed import CorruptObject
 from quorumlog.partitions.remote.upload_watermarks import WATERMARKS_FOLDER, UploadWatermarks, decode_watermarks
 from quorumlog.wire.ids import LeaderEpoch, Offset
 
-from .cut import Reach
+from .cut import UploadCoverage
 from .plan import Plan, decoded
 
 EPOCH_MARGIN = 1000  # covers elections after the last metadata in the bucket: surviving clients must see the epoch rise
@@ -151,10 +151,10 @@ class Survey:
     sources: list[Source] = field(default_factory=list)  # all partitions, sorted by topic and number
     damage: list[str] = field(default_factory=list)  # lines for the report about objects that are missing or damaged
     left_out: list[str] = field(default_factory=list)  # lines for the report about other data that is not restored
-    reach: Reach | None = None  # None if transactions cannot be checked
+    reach: UploadCoverage | None = None  # None if transactions cannot be checked
     # For each partition with delayed records or deleted keys: the time up to which transactions may still have such effects
     # in it, although their markers have expired.
-    forgotten_ms: dict[TopicIdPartition, int] = field(default_factory=dict)
+    markers_expired_until_ms: dict[TopicIdPartition, int] = field(default_factory=dict)
 
     @property
     def bucket_id(self) -> UUID:
@@ -162,15 +162,17 @@ class Survey:
         return UUID(int=0) if self.image.bucket is None else self.image.bucket.bucket_id
 
     def measure(self) -> None:
-        """Recompute the extent of each partition, and `forgotten_ms`. Call it after the transfer and after the cut."""
+        """Recompute each partition's extent, and `markers_expired_until_ms`. Call it after the transfer and after the cut."""
         for source in self.sources:
             source.measure()
         self.find_forgotten()
 
     def find_forgotten(self) -> None:
-        """Recompute `forgotten_ms`: up to when each partition may have effects of transactions whose markers have expired."""
+        """Recompute up to when each partition may have effects of transactions whose markers have expired."""
         times_ms = {source.place: list(_forgotten_ms(source)) for source in self.sources}
-        self.forgotten_ms = {partition: max(times) + CLOCK_MARGIN_MS for partition, times in times_ms.items() if times}
+        self.markers_expired_until_ms = {
+            partition: max(times) + CLOCK_MARGIN_MS for partition, times in times_ms.items() if times
+        }
 
 
 def survey(plan: Plan) -> Survey:
@@ -231,7 +233,7 @@ def _forgotten_ms(source: Source) -> Iterator[int]:
         yield backup.written_ms - config.delete_retention_ms
 
 
-def _reach(plan: Plan, inventory: Survey) -> Reach:
+def _reach(plan: Plan, inventory: Survey) -> UploadCoverage:
     """Merge the plan's upload watermarks into the Reach that says which transactions the bucket may lack.
 
     The plan omits damaged upload watermarks. With older ones the cut can only remove more, which it reports.
@@ -242,7 +244,7 @@ def _reach(plan: Plan, inventory: Survey) -> Reach:
         if key.startswith(WATERMARKS_FOLDER)
     )
     uploaded = [source.place for source in inventory.sources if source.is_uploaded]
-    return Reach(reduce(UploadWatermarks.merged, stored, UploadWatermarks()), uploaded, inventory.image.index)
+    return UploadCoverage(reduce(UploadWatermarks.merged, stored, UploadWatermarks()), uploaded, inventory.image.index)
 
 
 def _read_head(plan: Plan, image: Image, source: Source, key: str) -> None:

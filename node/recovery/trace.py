@@ -17,7 +17,7 @@ from .batches import Open
 from .cut import Part
 
 
-class Marked(NamedTuple):
+class CommitMarker(NamedTuple):
     """A commit marker with a usable note, and the offsets of its transaction in the marker's partition."""
 
     producer_id: int
@@ -44,7 +44,7 @@ class Trace:
     # advance.
     notes_from: int = 0
     leader_epoch: LeaderEpoch = 0  # of the last batch
-    open_ones: Open = field(default_factory=dict)
+    open_transactions: Open = field(default_factory=dict)
     newest_ms: int = -maxsize  # the latest decision time in any usable note so far
     unchecked_ms: int = 0  # the time of the latest commit marker without a usable note
     unchecked_producer_id: int = -1  # of that commit
@@ -62,7 +62,7 @@ class Trace:
         """
         return max(self.compacted_to, self.floor_needed_to)
 
-    def read(self, batches: Buffer, bucket_id: UUID) -> list[Marked]:
+    def read(self, batches: Buffer, bucket_id: UUID) -> list[CommitMarker]:
         """Update the state with the batches of the next object, and return its commit markers that have a usable note.
 
         Raises BatchError.
@@ -82,8 +82,8 @@ class Trace:
             elif header.is_control:
                 markers.append(self._on_marker(view[position : position + header.size], header, bucket_id))
             elif header.is_transactional:
-                first, epoch, _ = self.open_ones.get(header.producer_id, (header.base_offset, header.producer_epoch, 0))
-                self.open_ones[header.producer_id] = [first, epoch, header.next_offset]
+                first, epoch, _ = self.open_transactions.get(header.producer_id, (header.base_offset, header.producer_epoch, 0))
+                self.open_transactions[header.producer_id] = [first, epoch, header.next_offset]
         if last_entry >= self.start_offset:
             self.entries.append(last_entry)
         del self.entries[: bisect_left(self.entries, self.floor)]
@@ -95,9 +95,9 @@ class Trace:
             self.floor_needed_to = end
         self.floor = floor
 
-    def _on_marker(self, batch: Buffer, header: BatchHeader, bucket_id: UUID) -> Marked | None:
+    def _on_marker(self, batch: Buffer, header: BatchHeader, bucket_id: UUID) -> CommitMarker | None:
         """Close the producer's open transaction. Return the marker if it is a commit with a usable note, otherwise None."""
-        first, _, end = self.open_ones.pop(header.producer_id, (header.base_offset, 0, 0))
+        first, _, end = self.open_transactions.pop(header.producer_id, (header.base_offset, 0, 0))
         marker = read_marker(batch, header)
         if marker is None or not marker.is_commit:
             return None
@@ -109,4 +109,4 @@ class Trace:
             return None
         self.newest_ms = max(self.newest_ms, note.decided_ms)
         part = Part(first, end if end > self.start_offset else 0, header.base_offset)
-        return Marked(header.producer_id, header.producer_epoch, note, part)
+        return CommitMarker(header.producer_id, header.producer_epoch, note, part)

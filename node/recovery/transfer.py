@@ -98,7 +98,7 @@ class Transfer:
         of the abort markers by producer. A transaction that is aborted only after the lost object stays open. The transactions of
         producers that are not in `aborts` were committed.
         """
-        pending = progress.trace.open_ones
+        pending = progress.trace.open_transactions
         start = lost.base_offset
         end = lost.end_offset
         producers = sorted((pid for pid in pending if aborts.get(pid, 0) < end), key=lambda pid: pid not in aborts)
@@ -129,7 +129,7 @@ class Transfer:
             for piece, batches in zip(pieces, await in_parallel(pieces, read, PIECES_AT_ONCE), strict=True):
                 if isinstance(batches, str):  # no piece knows how a transaction ends in another one
                     self._skip_lost(
-                        progress, batches, piece, progress.trace.leader_epoch, dict.fromkeys(progress.trace.open_ones, 0)
+                        progress, batches, piece, progress.trace.leader_epoch, dict.fromkeys(progress.trace.open_transactions, 0)
                     )
                 else:
                     self._scan(progress, batches)

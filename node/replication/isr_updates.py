@@ -196,9 +196,13 @@ class IsrUpdates:
         self, partition: Partition, now: float, excluded: frozenset[NodeId]
     ) -> list[tuple[Partition, NodeId]]:
         """Let commits wait for followers that have nearly caught up, so that they can join the ISR. Return these followers."""
-        close_followers = partition.replica.close_followers(now)
-        admitted = self._admitted(partition, (*partition.isr, *close_followers), excluded) if close_followers else ()
-        awaited = [node for node in close_followers if node in admitted]
+        nearly_caught_up_followers = partition.replica.nearly_caught_up_followers(now)
+        admitted = (
+            self._admitted(partition, (*partition.isr, *nearly_caught_up_followers), excluded)
+            if nearly_caught_up_followers
+            else ()
+        )
+        awaited = [node for node in nearly_caught_up_followers if node in admitted]
         for node in awaited:
             partition.replica.await_follower(node)
         return [(partition, node) for node in awaited]

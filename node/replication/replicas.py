@@ -21,7 +21,7 @@ from quorumlog.metadata.records import (
 from quorumlog.partitions.journal.journal import Journal
 from quorumlog.partitions.keys import Keys, stored_partitions
 from quorumlog.partitions.log.directory import DELETING_DIRECTORY, LOGS_DIRECTORY, parse_directory_name
-from quorumlog.partitions.log.unsaved import Unsaved
+from quorumlog.partitions.log.unsaved import PendingSyncs
 from quorumlog.partitions.partition import Partition, PartitionSettings, delete_together
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import NodeId, TopicPartition
@@ -230,7 +230,7 @@ class Replicas:
 
     def _open_some(self, is_blank: Mapping[PartitionKey, bool], summary: Summary) -> None:
         image = self.image
-        unsaved = Unsaved(self._disk, self._store)
+        unsaved = PendingSyncs(self._disk, self._store)
         opened = []
         assert image is not None
         for key in is_blank:
@@ -243,7 +243,7 @@ class Replicas:
             self.partitions[partition.tp] = self.by_id[state.topic_id, state.partition] = partition
             self._apply_state(partition, state, summary)
 
-    def _open(self, image: Image, state: PartitionState, unsaved: Unsaved, summary: Summary, *, is_blank: bool) -> Partition:
+    def _open(self, image: Image, state: PartitionState, unsaved: PendingSyncs, summary: Summary, *, is_blank: bool) -> Partition:
         name = image.topic_names[state.topic_id]
         tp = TopicPartition(name, state.partition)
         partition = Partition.open(

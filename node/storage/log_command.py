@@ -10,7 +10,7 @@ import click
 from quorumlog.host.disk import RealFile
 from quorumlog.host.ports import DiskFile, StorageError
 from quorumlog.partitions.log.files import read_files, segment_file
-from quorumlog.partitions.log.scan import DamagedBatch, Found
+from quorumlog.partitions.log.scan import DamagedBatch, LocatedBatch
 from quorumlog.partitions.log.segment import Segment, base_offset_of
 from quorumlog.wire.batches import BatchError
 from quorumlog.wire.records.record import iterate_records
@@ -111,7 +111,7 @@ def verify(paths: Sequence[str], output: str) -> None:
     sys.exit(1 if incomplete or any(result["errors"] for result in results) else 0)
 
 
-def _read(path: str) -> Iterator[tuple[Segment, Found | DamagedBatch]]:
+def _read(path: str) -> Iterator[tuple[Segment, LocatedBatch | DamagedBatch]]:
     """Yield each batch, valid or damaged, of a segment file or log directory. Exit with a message if it cannot be read."""
     files = ReadOnlyFiles()
     try:
@@ -127,7 +127,7 @@ def _read(path: str) -> Iterator[tuple[Segment, Found | DamagedBatch]]:
         refuse(str(error))
 
 
-def _add_records(fields: dict[str, Any], segment: Segment, scanned: Found) -> bool:
+def _add_records(fields: dict[str, Any], segment: Segment, scanned: LocatedBatch) -> bool:
     """Add a batch's records to `fields`. If they cannot be decoded despite a valid CRC, add the error and return False."""
     fields["records"] = shown = []
     try:

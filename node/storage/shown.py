@@ -7,7 +7,7 @@ from typing import Any
 
 import click
 
-from quorumlog.partitions.log.scan import DamagedBatch, Found
+from quorumlog.partitions.log.scan import DamagedBatch, LocatedBatch
 from quorumlog.wire.records.compression import Compression
 from quorumlog.wire.records.record import Record
 from quorumlog.wire.wording import counted
@@ -18,7 +18,7 @@ output_option = click.option(
 EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 
 
-def batch_fields(path: str, found: Found) -> dict[str, Any]:
+def batch_fields(path: str, found: LocatedBatch) -> dict[str, Any]:
     """Return the position and header fields of a batch in the segment file `path`, for output."""
     header = found.header
     compression = header.compression

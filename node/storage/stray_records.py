@@ -11,7 +11,7 @@ from pathlib import Path
 from quorumlog.host.ports import StorageError
 from quorumlog.partitions.log.directory import parse_directory_name
 from quorumlog.partitions.log.files import read_files, segment_file
-from quorumlog.partitions.log.scan import DamagedBatch, Found
+from quorumlog.partitions.log.scan import DamagedBatch, LocatedBatch
 from quorumlog.partitions.log.segment import Segment, base_offset_of
 from quorumlog.wire.batches import BatchError, BatchHeader
 from quorumlog.wire.records.markers import read_marker
@@ -60,7 +60,7 @@ class StrayRecords:
             batch = segment.read(scanned.position, header.size)
             yield list(iterate_records(batch, header, decompressed_bytes_max=DECOMPRESSED_BYTES_MAX))
 
-    def _read(self) -> Iterator[tuple[Segment, Found | DamagedBatch]]:
+    def _read(self) -> Iterator[tuple[Segment, LocatedBatch | DamagedBatch]]:
         names = sorted(name for name in os.listdir(self._directory) if base_offset_of(name) is not None)
         return read_files([segment_file(ReadOnlyFiles(), f"{self._directory}/{name}") for name in names])
 

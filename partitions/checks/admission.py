@@ -23,7 +23,7 @@ from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import LeaderEpoch, Offset, TopicPartition
 from quorumlog.wire.records.compression import Compression, check_lz4_frame
 
-from ..log.scan import Found
+from ..log.scan import LocatedBatch
 
 APPEND_TIME = "LogAppendTime"
 COMPRESSION_MAX = 4  # zstd
@@ -87,7 +87,7 @@ def admit_fetched(
     leader_epoch: LeaderEpoch,
     *,
     high_watermark: Offset,
-) -> tuple[list[Found], bool]:
+) -> tuple[list[LocatedBatch], bool]:
     """Check the batches that a leader has sent. Return their positions and headers, and whether offsets are missing.
 
     Each batch must be valid and continue the log. Epochs must not fall, or exceed the leader's. Offsets may be missing only where
@@ -99,7 +99,7 @@ def admit_fetched(
     epoch = last_epoch
     if start_offset == end_offset and (first := read_header(view)).base_offset < end_offset < first.next_offset:
         expected = first.base_offset
-    batches: list[Found] = []
+    batches: list[LocatedBatch] = []
     has_gaps = False
     for position, header in iterate_headers(view):
         check_crc(view[position : position + header.size], header)
@@ -113,7 +113,7 @@ def admit_fetched(
             )
             spans_log_end = not batches and start_offset <= header.base_offset < end_offset < header.next_offset
             raise Overlap(header.base_offset, reason) if spans_log_end else BatchError(reason)
-        batches.append(Found(position, header))
+        batches.append(LocatedBatch(position, header))
         expected = header.next_offset
         epoch = header.leader_epoch
     return batches, has_gaps

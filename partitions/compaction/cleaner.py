@@ -174,7 +174,7 @@ class _Cleaning:
             step_bytes = 0
             for source in group:
                 for header, batch in self._batches(source):
-                    remaining = record_filter.left_of(header, batch, is_last=header.next_offset == group[-1].next_offset)
+                    remaining = record_filter.compact_batch(header, batch, is_last=header.next_offset == group[-1].next_offset)
                     step_bytes += header.size
                     if remaining is not None:
                         step_bytes += len(remaining)

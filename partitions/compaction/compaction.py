@@ -19,13 +19,13 @@ from ..replication.replica import ReplicaCore
 from ..results import Role
 from ..settings import PartitionSettings
 from ..status import Status
-from .job import CleanedGroup, CleanedLog, CleaningJob, Dirt, ProducerEnd, Source, dirt_of
+from .job import CleanedGroup, CleanedLog, CleaningJob, DirtyStats, ProducerEnd, Source, dirt_of
 
 REQUESTED = 3.0  # the urgency of an operator's request: higher than that of any dirty ratio
 
 
 @dataclass(frozen=True, slots=True, eq=False)
-class Cleaning:
+class RunningPass:
     """A running pass of compaction: its job, and the state of the log that must be unchanged for its results to count."""
 
     job: CleaningJob
@@ -72,7 +72,7 @@ class Compaction:
         """The last value of `quorumlog.compaction.request` for which a compaction was completed."""
         return self._log.compaction.request_met
 
-    def dirt(self, wall_ms: int) -> Dirt:
+    def dirt(self, wall_ms: int) -> DirtyStats:
         """Measure how much of the log is clean, and how much can be compacted now."""
         cleaned_to = self._log.compaction.cleaned_to
         limit = min(self._limit, self._recent_from(wall_ms))
@@ -105,7 +105,7 @@ class Compaction:
         """Whether an operator has requested a compaction that is possible, and not complete yet."""
         return self._is_possible and self._is_requested
 
-    def begin(self, wall_ms: int, *, map_bytes: int, map_load: float) -> Cleaning:
+    def begin(self, wall_ms: int, *, map_bytes: int, map_load: float) -> RunningPass:
         """Plan a pass: select the segments, and collect all that the cleaner needs to know about the log."""
         log = self._log
         config = self._log.config
@@ -133,9 +133,9 @@ class Compaction:
         )
         is_requested = self._is_requested and limit >= self._request_end
         request = config.quorumlog_compaction_request if is_requested else log.compaction.request_met
-        return Cleaning(job, segments, log.truncations, request)
+        return RunningPass(job, segments, log.truncations, request)
 
-    def swap_in(self, cleaning: Cleaning, cleaned: CleanedGroup) -> Callable[[], None] | None:
+    def swap_in(self, cleaning: RunningPass, cleaned: CleanedGroup) -> Callable[[], None] | None:
         """Replace the source segments of a compacted segment with it, and return the remaining file work as a function.
 
         The caller runs that function in another thread, before the next swap. Return None if the log has changed since the pass
@@ -149,7 +149,7 @@ class Compaction:
             return partial(log.disk.delete, f"{log.directory}/{cleaned_name(cleaned.base_offset)}")
         return log.swap_in(old, cleaned).finish
 
-    def met_damage(self, cleaning: Cleaning, bad: DamagedBatch) -> bool:
+    def met_damage(self, cleaning: RunningPass, bad: DamagedBatch) -> bool:
         """Mark the replica as damaged because a pass has found an invalid batch, and return True.
 
         Return False instead if the log has changed since the pass began, so that the finding proves nothing.
@@ -159,7 +159,7 @@ class Compaction:
         self._status.note_damage(bad)
         return True
 
-    def end(self, cleaning: Cleaning, cleaned: CleanedLog, wall_ms: int) -> None:
+    def end(self, cleaning: RunningPass, cleaned: CleanedLog, wall_ms: int) -> None:
         """Finish a pass: store how far the log is clean and which request is fulfilled, and delete leftover files."""
         if self._status.is_closed:
             return
@@ -196,7 +196,7 @@ class Compaction:
         recent = (segment.base_offset for segment in log.segments if 0 <= wall_ms - segment.written_ms < lag_ms)
         return max(self.cleaned_to, next(recent, log.end_offset)) if lag_ms else log.end_offset
 
-    def _is_current(self, cleaning: Cleaning, base_offset: Offset) -> bool:
+    def _is_current(self, cleaning: RunningPass, base_offset: Offset) -> bool:
         """Return whether the segment that begins at `base_offset` is still the one that the pass has read."""
         if self._log.truncations != cleaning.truncations:
             return False

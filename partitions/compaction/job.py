@@ -84,7 +84,7 @@ class CleanedLog:
 
 
 @dataclass(frozen=True, slots=True)
-class Dirt:
+class DirtyStats:
     """The sizes and bounds of a log's clean part, and of the dirty part that can be compacted now."""
 
     first_dirty: int
@@ -104,7 +104,7 @@ class Dirt:
         return self.dirty_bytes > 0 and (self.is_overdue or self.ratio > config.min_cleanable_dirty_ratio)
 
 
-def dirt_of(segments: Sequence[Segment], config: TopicConfig, *, cleaned_to: int, limit: int, wall_ms: int) -> Dirt:
+def dirt_of(segments: Sequence[Segment], config: TopicConfig, *, cleaned_to: int, limit: int, wall_ms: int) -> DirtyStats:
     """Measure the clean part of a log, and the dirty part that can be compacted now.
 
     Nothing from `limit` on counts, because it is not committed, or a transaction may still be open there.
@@ -117,7 +117,7 @@ def dirt_of(segments: Sequence[Segment], config: TopicConfig, *, cleaned_to: int
         dirty.append(segment)
     last = [*clean, *dirty][-1:]
     end_offset = last[0].next_offset if last else segments[0].base_offset
-    return Dirt(
+    return DirtyStats(
         first_dirty=min(max(cleaned_to, segments[0].base_offset), end_offset),
         end_offset=end_offset,
         clean_bytes=sum(segment.size for segment in clean),

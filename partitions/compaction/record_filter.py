@@ -46,7 +46,7 @@ class RecordFilter:
         self.unreadable = 0  # batches that are kept because their records cannot be read
         self.first_unreadable = -1  # the offset of the first one
 
-    def left_of(self, header: BatchHeader, batch: Buffer, *, is_last: bool) -> Buffer | None:
+    def compact_batch(self, header: BatchHeader, batch: Buffer, *, is_last: bool) -> Buffer | None:
         """Return what compaction keeps of a batch: the same object if it is unchanged, a rewritten batch, or None.
 
         `is_last` says that the batch ends its new segment, so that at least its header stays.

@@ -142,7 +142,7 @@ class Dedup:
     def drop_below(self, start_offset: Offset, first_base: Offset, batch: WriteBatch) -> None:
         """Do nothing when the log start rises: an id is remembered for its window, even if its record is deleted."""
 
-    def is_known_from(self, offset: Offset) -> bool:
+    def has_data_from(self, offset: Offset) -> bool:
         """Return whether a stored chunk reaches beyond `offset`."""
         return bool(self._chunks) and self._chunks[-1] > offset
 

@@ -83,7 +83,7 @@ class EntryIndex:
             self._delete(0, start_offset, batch)
             self.newest = self.newest if self.newest >= start_offset else NOTHING
 
-    def is_known_from(self, offset: Offset) -> bool:
+    def has_data_from(self, offset: Offset) -> bool:
         """Return whether the index has an entry at or above `offset`."""
         return self.newest >= offset
 

@@ -223,7 +223,7 @@ class Schedule:
             is_commit = all(
                 transaction.producer_id != producer_id for transaction in log.aborted.between(location + 1, location + 2)
             )
-            if is_commit and (victims := self.table.victims_of(location)):
+            if is_commit and (victims := self.table.cancelled_by(location)):
                 return Entry(Kind.CANCELLED, offsets=victims)
             if is_commit and self._waits_for_targets(location):
                 continue

@@ -133,7 +133,7 @@ class Table:
         """Return the number of waiting records in the log entry at the offset `location`."""
         return len(self._origins_at(location))
 
-    def victims_of(self, location: Offset) -> list[Offset]:
+    def cancelled_by(self, location: Offset) -> list[Offset]:
         """Return the origins of the waiting records that the transaction's entry at `location` cancels when it commits.
 
         One call returns at most `CANCELLED_AT_ONCE_MAX`.

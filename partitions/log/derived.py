@@ -133,9 +133,9 @@ class Derived:
         keys = self._location.keys
         batch.delete_range(keys.segment(0), keys.segment(first_base))
 
-    def is_known_from(self, offset: Offset) -> bool:
+    def has_data_from(self, offset: Offset) -> bool:
         """Return whether the store has any data that was derived from batches at or above `offset`."""
-        return any(part.is_known_from(offset) for part in self._parts)
+        return any(part.has_data_from(offset) for part in self._parts)
 
     # --- saving
 

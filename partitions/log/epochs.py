@@ -101,7 +101,7 @@ class LeaderEpochs:
         end = self.starts[next_index] if next_index < len(self.starts) else sys.maxsize
         return EpochEnd(self.epochs[next_index - 1] if next_index > 0 else UNDEFINED_EPOCH, end)
 
-    def is_known_from(self, offset: Offset) -> bool:
+    def has_data_from(self, offset: Offset) -> bool:
         return bool(self.starts) and self.starts[-1] >= offset
 
     def forget_from(self, cut: Cut, batch: WriteBatch) -> None:

@@ -13,7 +13,7 @@ from .epochs import LeaderEpochs
 from .files import read_files, segment_file
 from .half_written import is_half_written
 from .index import stored_positions
-from .scan import DamagedBatch, Found
+from .scan import DamagedBatch, LocatedBatch
 from .segment import Segment, base_offset_of
 
 
@@ -147,7 +147,7 @@ class _Examination:
                 f"{segment.path}: {len(unmatched)} index entries lead to no batch, the first to offset {min(unmatched)}",
             )
 
-    def _check_epoch(self, segment: Segment, batch: Found) -> None:
+    def _check_epoch(self, segment: Segment, batch: LocatedBatch) -> None:
         offset = batch.header.base_offset
         if offset < self._synced_end and (reason := self._epochs.contradiction(offset, batch.header.leader_epoch)):
             self._note(Kind.DAMAGED, f"{segment.path} at byte {batch.position}, offset {offset}: {reason}")

@@ -6,7 +6,7 @@ from contextlib import suppress
 from quorumlog.host.ports import StorageError
 from quorumlog.wire.batches import HEADER_SIZE, BatchError, read_header
 
-from .scan import DamagedBatch, Found, walk
+from .scan import DamagedBatch, LocatedBatch, walk
 from .segment import Opener, Segment, base_offset_of
 
 UNKNOWN = -1
@@ -30,7 +30,7 @@ def segment_file(files: Opener, path: str, *, has_gaps: bool = True) -> Segment:
     return segment
 
 
-def read_files(segments: Sequence[Segment]) -> Iterator[tuple[Segment, Found | DamagedBatch]]:
+def read_files(segments: Sequence[Segment]) -> Iterator[tuple[Segment, LocatedBatch | DamagedBatch]]:
     """Yield each batch of consecutive segments with its segment, and a `DamagedBatch` for each invalid one.
 
     After an invalid batch, reading continues with the next batch that can be found. Each segment is closed when it has been read.
@@ -44,12 +44,12 @@ def read_files(segments: Sequence[Segment]) -> Iterator[tuple[Segment, Found | D
         expected = segment.base_offset
         for batch in _read_file(segment):
             yield segment, batch
-            expected = batch.header.next_offset if isinstance(batch, Found) else UNKNOWN
+            expected = batch.header.next_offset if isinstance(batch, LocatedBatch) else UNKNOWN
         segment.close()
         previous = segment
 
 
-def _read_file(segment: Segment) -> Iterator[Found | DamagedBatch]:
+def _read_file(segment: Segment) -> Iterator[LocatedBatch | DamagedBatch]:
     position = 0
     offset = segment.base_offset
     leader_epoch = UNKNOWN

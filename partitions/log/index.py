@@ -212,7 +212,7 @@ class OffsetIndex:
             batch.put(straddling[0], _Block.decode(straddling[1]).below(offset).encode())
         batch.delete_range(self._keys.index(offset), self._keys.end_of(b"i"))
 
-    def is_known_from(self, offset: Offset) -> bool:
+    def has_data_from(self, offset: Offset) -> bool:
         if next(iter(self._store.scan(self._keys.index(offset), self._keys.end_of(b"i"))), None) is not None:
             return True
         last = self._store.floor(self._keys.index(offset), self._keys.index(0))

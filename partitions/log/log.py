@@ -46,11 +46,11 @@ from .part import Cut, StoredBatch
 from .recovery import Recovered, RecoveryReport, blank, recover
 from .residence import Prefetched
 from .rolling import roll_after_ms, segment_bytes_max
-from .scan import DamagedBatch, Found, read_from, walk
+from .scan import DamagedBatch, LocatedBatch, read_from, walk
 from .segment import RELATIVE_OFFSET_MAX, Segment, cleaned_name
 from .swap import PendingSwap
 from .truncation import end_before
-from .unsaved import Unsaved
+from .unsaved import PendingSyncs
 
 
 def open_log(
@@ -60,7 +60,7 @@ def open_log(
     *,
     wall_ms: int,
     is_blank: bool = False,
-    unsaved: Unsaved | None = None,
+    unsaved: PendingSyncs | None = None,
     journal: Journal | None = None,
 ) -> tuple["Log", RecoveryReport, Damage | None]:
     """Recover a log from disk or create an empty one. Return it with the recovery report and any damage found.
@@ -71,7 +71,7 @@ def open_log(
     if is_blank:
         recovered = blank(at, derived, wall_ms)
     else:
-        pending = unsaved or Unsaved(at.disk, at.store)
+        pending = unsaved or PendingSyncs(at.disk, at.store)
         recovered = recover(at, derived, pending, segment_bytes=segment_bytes_max(config), wall_ms=wall_ms)
         if unsaved is None or recovered.must_reset:
             pending.save()
@@ -162,7 +162,7 @@ class Log:
         self.derived.on_append(StoredBatch(header, active, active.size, size, active.max_timestamp, wall_ms, buffers, event_ids))
         self._write(buffers, size, header.next_offset, header.newest_timestamp)
 
-    def append_run(self, data: memoryview, found: Sequence[Found], wall_ms: int, event_ids: FetchedIds) -> None:
+    def append_run(self, data: memoryview, found: Sequence[LocatedBatch], wall_ms: int, event_ids: FetchedIds) -> None:
         """Append several validated batches that lie consecutively in `data`, with one write for each segment."""
         self.roll_if_old(wall_ms)
         if found[0].header.base_offset < self.end_offset:
@@ -228,7 +228,7 @@ class Log:
         """Return the segment that contains `offset`: the first or the last segment if the offset is outside the log."""
         return self.segments[max(0, bisect_right(self._bases, offset) - 1)]
 
-    def walk_from(self, offset: Offset) -> Iterator[tuple[Segment, Found]]:
+    def walk_from(self, offset: Offset) -> Iterator[tuple[Segment, LocatedBatch]]:
         """Yield each batch with its segment, from the one that contains `offset` to the end of the log. Raises DamagedBatch."""
         first = max(0, bisect_right(self._bases, offset) - 1)
         for segment in self.segments[first:]:
@@ -482,14 +482,14 @@ class Log:
         active = self.active
         return active.size + size <= self.segment_bytes and last.last_offset - active.base_offset <= RELATIVE_OFFSET_MAX
 
-    def _fitting_count(self, batches: Sequence[Found]) -> int:
+    def _fitting_count(self, batches: Sequence[LocatedBatch]) -> int:
         """Return how many of the leading batches fit into the active segment; at least one."""
         count = 1
         while count < len(batches) and self._fits(batches[count].end - batches[0].position, batches[count].header):
             count += 1
         return count
 
-    def _append_run(self, data: memoryview, run: Sequence[Found], event_ids: FetchedIds) -> None:
+    def _append_run(self, data: memoryview, run: Sequence[LocatedBatch], event_ids: FetchedIds) -> None:
         active = self.active
         newest = self.active.max_timestamp
         start = end = run[0].position

@@ -57,5 +57,5 @@ class Part(Protocol):
     def drop_below(self, start_offset: Offset, first_base: Offset, batch: WriteBatch) -> None:
         """Remove the data about records below the new log start offset. The first remaining segment begins at `first_base`."""
 
-    def is_known_from(self, offset: Offset) -> bool:
+    def has_data_from(self, offset: Offset) -> bool:
         """Return whether the store has any data that was derived from batches at or above `offset`."""

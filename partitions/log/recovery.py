@@ -56,10 +56,10 @@ from .epochs import UNDEFINED_EPOCH
 from .half_written import is_half_written
 from .index import IndexEntry
 from .part import Cut, StoredBatch
-from .scan import DamagedBatch, Found, walk
+from .scan import DamagedBatch, LocatedBatch, walk
 from .segment import Segment, base_offset_of
 from .swap import recover_swap
-from .unsaved import Unsaved
+from .unsaved import PendingSyncs
 
 
 class RecoveryReport(Value, frozen=True):
@@ -93,7 +93,7 @@ class Recovered:
 _NOTHING_READ = RecoveryReport(True, 0, 0, 0, log_start_offset=0, log_end_offset=0, high_watermark=0, damage=None)
 
 
-def recover(at: Location, derived: Derived, unsaved: Unsaved, *, segment_bytes: int, wall_ms: int) -> Recovered:
+def recover(at: Location, derived: Derived, unsaved: PendingSyncs, *, segment_bytes: int, wall_ms: int) -> Recovered:
     """Recover a log from its segment files and the store, and collect the pending syncs and writes in `unsaved`.
 
     When the caller has saved `unsaved`, the log is durable, and the store has nothing beyond its end.
@@ -112,7 +112,7 @@ def blank(at: Location, derived: Derived, wall_ms: int) -> Recovered:
 class _Recovery:
     """One run of `recover`."""
 
-    def __init__(self, at: Location, derived: Derived, unsaved: Unsaved, segment_bytes: int, wall_ms: int) -> None:
+    def __init__(self, at: Location, derived: Derived, unsaved: PendingSyncs, segment_bytes: int, wall_ms: int) -> None:
         self.at = at
         self.derived = derived
         self.unsaved = unsaved
@@ -210,7 +210,7 @@ class _Recovery:
         start = self.start_offset
         if self.checkpoint is None:
             self.compaction = CompactionRecord()
-        self.has_files = self.checkpoint is not None and bool(start or self.recovery_point or self.derived.is_known_from(0))
+        self.has_files = self.checkpoint is not None and bool(start or self.recovery_point or self.derived.has_data_from(0))
         if self.has_files:
             location.disk.make_directory(location.directory, durable=False)
             self.segments = [location.create_segment(start, self.wall_ms, has_gaps=self.compaction.has_gaps)]
@@ -241,7 +241,7 @@ class _Recovery:
         if snapshot is not None and snapshot.offset == self.end_offset:
             # A process that died after it rolled may have left the name of an empty segment that was never synced.
             self.unsaved.directories.append(self.at.directory)
-            if self.derived.is_known_from(self.end_offset):
+            if self.derived.has_data_from(self.end_offset):
                 self._forget_beyond_end()
             self.derived.restore(self.end_offset, self.wall_ms, first_base=first_base)
         else:
@@ -342,7 +342,7 @@ class _Recovery:
                 expected = batch.header.next_offset
             current.next_offset = expected
 
-    def _check_epoch(self, batch: Found, segment: Segment, expected: int) -> None:
+    def _check_epoch(self, batch: LocatedBatch, segment: Segment, expected: int) -> None:
         """Raise DamagedBatch if a batch below the recovery point has another leader epoch than the store recorded."""
         offset = batch.header.base_offset
         if offset < self.promised_end and (reason := self.derived.epochs.contradiction(offset, batch.header.leader_epoch)):
@@ -356,7 +356,7 @@ class _Recovery:
         self.at.store.write(self.batch)
         self.batch = WriteBatch()
 
-    def _note(self, batch: Found, segment: Segment, snapshot_offset: int) -> None:
+    def _note(self, batch: LocatedBatch, segment: Segment, snapshot_offset: int) -> None:
         """Update the derived data and the counters with a valid batch."""
         header = batch.header
         stored = StoredBatch(header, segment, batch.position, header.size, segment.max_timestamp, self.wall_ms)

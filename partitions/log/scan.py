@@ -34,7 +34,7 @@ class DamagedBatch(Exception):
         self.reason = str(self)
 
 
-class Found(Value, frozen=True):
+class LocatedBatch(Value, frozen=True):
     """A batch's header, with the byte position of the batch in its segment or buffer."""
 
     position: int
@@ -46,7 +46,7 @@ class Found(Value, frozen=True):
         return self.position + self.header.size
 
 
-def walk(segment: Segment, *, position: int, offset: Offset, leader_epoch: LeaderEpoch = -1) -> Iterator[Found]:
+def walk(segment: Segment, *, position: int, offset: Offset, leader_epoch: LeaderEpoch = -1) -> Iterator[LocatedBatch]:
     """Check and yield the batches from the byte `position`, where `offset` must begin, to the end of the segment.
 
     Each batch must have a matching CRC, and continue the offsets of the previous one, unless the segment may have gaps. Its
@@ -70,7 +70,7 @@ def walk(segment: Segment, *, position: int, offset: Offset, leader_epoch: Leade
             chunk_position = position
             chunk_cursor = 0
         _check_crc(segment, memoryview(chunk)[chunk_cursor : chunk_cursor + header.size], position, offset, header)
-        yield Found(position, header)
+        yield LocatedBatch(position, header)
         after_gap = (position, offset) if header.base_offset > offset else None
         position += header.size
         offset = header.next_offset

@@ -15,7 +15,7 @@ from quorumlog.wire.records.record import iterate_records
 from ..results import CacheMiss
 from .index import IndexEntry
 from .log import Log
-from .scan import DamagedBatch, Found, read_bytes, walk
+from .scan import DamagedBatch, LocatedBatch, read_bytes, walk
 from .segment import Segment
 
 T = TypeVar("T")
@@ -148,7 +148,7 @@ class TimeSearch:
         batch = next(batch for batch in self._batches(segment, entry) if batch.header.next_offset > offset)
         return max(self._records(segment, batch), key=_time)
 
-    def _batches(self, segment: Segment, entry: IndexEntry) -> Generator[Found, None, None]:
+    def _batches(self, segment: Segment, entry: IndexEntry) -> Generator[LocatedBatch, None, None]:
         """Yield the segment's batches from `entry` on that are within the searched offsets.
 
         Control batches without a producer are skipped: they have the node's time, and no consumer gets a record of them.
@@ -159,7 +159,7 @@ class TimeSearch:
             if batch.header.next_offset > self._start and not batch.header.is_own_control:
                 yield batch
 
-    def _records(self, segment: Segment, batch: Found) -> list[TimedOffset]:
+    def _records(self, segment: Segment, batch: LocatedBatch) -> list[TimedOffset]:
         """Return the offset and timestamp of each record of a batch. If they cannot be read, return those of the header."""
         header = batch.header
         data = read_bytes(segment, batch.position, header.size, header.base_offset)

@@ -3,7 +3,7 @@
 from quorumlog.host.ports import Disk, DiskFile, KVStore, WriteBatch
 
 
-class Unsaved:
+class PendingSyncs:
     """The syncs and store writes that are pending after the recovery of one or more logs.
 
     The recovered partitions must not be used until `save` has returned.

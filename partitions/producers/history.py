@@ -60,7 +60,7 @@ class ProducerHistory:
         batch.delete_range(self._keys.producers(0), self._keys.producers(first_base))
         self._aborted.drop_below(start_offset, batch)
 
-    def is_known_from(self, offset: Offset) -> bool:
+    def has_data_from(self, offset: Offset) -> bool:
         newest = self.newest_snapshot(OFFSET_MAX)
         return self._aborted.newest >= offset or (newest is not None and newest.offset > offset)
 

@@ -115,7 +115,7 @@ class Stranded:
         table = self._table
         after = Position(self._table.position.offset + 1, -1, -1)
         for location, is_commit in entry.outcomes:
-            while is_commit and (victims := table.victims_of(location)):
+            while is_commit and (victims := table.cancelled_by(location)):
                 table.apply(offset, Entry(Kind.CANCELLED, offsets=victims), table.position)
         while table.position != after:
             table.apply(offset, entry, after)

@@ -161,7 +161,7 @@ class Follower:
             message = f"{status.tp}: fetched from node {status.leader_id}: {error}"
             if isinstance(error, Overlap):
                 status.note_damage(Damage(error.offset, message))
-                status.check_sound()
+                status.check_undamaged()
             raise ClusterError(ErrorCode.corrupt_message, message) from error
         if has_gaps:
             log.allow_gaps()

@@ -39,7 +39,7 @@ class Leader:
         log = self._log
         status.check_leads(-1)
         status.check_epoch(position.leader_epoch)
-        status.check_sound()
+        status.check_undamaged()
         if follower not in self._replica.replicas or follower == status.node_id:
             raise ClusterError(ErrorCode.replica_not_available, f"{status.tp}: node {follower} is no replica of it")
         if not 0 <= position.flushed_offset <= position.fetch_offset:

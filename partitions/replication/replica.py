@@ -322,7 +322,7 @@ class ReplicaCore:
                 return False
         return True
 
-    def close_followers(self, now: float) -> list[NodeId]:
+    def nearly_caught_up_followers(self, now: float) -> list[NodeId]:
         """Return the followers outside the ISR that keep up with the leader, but are still below the high watermark.
 
         Under continuous traffic, a follower that is a little slower than the ISR never reaches the high watermark, unless commits

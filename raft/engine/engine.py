@@ -13,7 +13,7 @@ from quorumlog.raft.engine.follower import Follower
 from quorumlog.raft.engine.followers import Followers
 from quorumlog.raft.engine.leader import Leader
 from quorumlog.raft.engine.leadership import Leadership
-from quorumlog.raft.engine.learners import Learners, Standing
+from quorumlog.raft.engine.learners import AdmissionStatus, Learners
 from quorumlog.raft.engine.membership import Membership
 from quorumlog.raft.engine.parts import Parts
 from quorumlog.raft.engine.proposals import Proposals, Reads
@@ -53,7 +53,7 @@ class Engine:
         self._snapshots = parts.snapshots
         self._clock = parts.clock
         self._heartbeat_s = config.heartbeat_s
-        self._standing = Standing(parts.identity, config.peers, now=parts.clock.now(), is_blank=parts.journal.is_blank)
+        self._standing = AdmissionStatus(parts.identity, config.peers, now=parts.clock.now(), is_blank=parts.journal.is_blank)
         learners = Learners()
         self._followers = followers = Followers(config.heartbeat_s)
         self._elections = elections = Elections(
@@ -80,7 +80,7 @@ class Engine:
         self._sync_voter_set()
         if not voter_set.others and not parts.journal.is_blank:
             # A sole voter need not wait. With an empty disk it does: it may belong to an existing cluster with a leader.
-            core.stand_by(AT_ONCE)
+            core.schedule_election(AT_ONCE)
         self._applying.start()
         self._journal.barrier()
 
@@ -257,8 +257,8 @@ class Engine:
     def send(self, peer: int, message: Message) -> bool:
         return self._transmitter.send(peer, message)
 
-    def may_stand(self) -> bool:
-        return self._voting.may_stand()
+    def may_campaign(self) -> bool:
+        return self._voting.may_campaign()
 
     def on_elected(self) -> None:
         self._leader.begin_term()

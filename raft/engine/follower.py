@@ -7,7 +7,7 @@ from quorumlog.raft.engine.applying import Applying
 from quorumlog.raft.engine.parts import Parts
 from quorumlog.raft.engine.transmitter import Transmitter
 from quorumlog.raft.engine.voter_set import VoterSet
-from quorumlog.raft.errors import Fatal, SetBack
+from quorumlog.raft.errors import DiskRolledBack, Fatal
 from quorumlog.raft.journal import Entry
 from quorumlog.raft.messages import AppendEntries, AppendOutcome, AppendReply, Envelope, SnapshotChunk, SnapshotReply
 from quorumlog.raft.pysyncobj_core import Core
@@ -50,7 +50,7 @@ class Follower:
             self._transmitter.send(leader, SnapshotReply(*self._receiver.progress))
 
     def _require_own_disk(self, envelope: Envelope) -> None:
-        """Raise SetBack if our own log admits this disk, but the leader no longer does.
+        """Raise DiskRolledBack if our own log admits this disk, but the leader no longer does.
 
         A frame of an earlier term or round than the newest one proves nothing, and is not checked.
         """
@@ -59,7 +59,7 @@ class Follower:
         self._newest_round = max(term_and_round, self._newest_round)
         is_refused = envelope.expects == "" and not is_late
         if is_refused and self._journal.admitted is not None and self._voter_set.counts_itself():
-            raise SetBack(
+            raise DiskRolledBack(
                 f"the disk of voter {self._node_id} (storage id {self._storage_id}) lacks entries that it had "
                 f"acknowledged to leader {envelope.source}, or another one came in its place: it counts as a new disk from now on"
             )

@@ -203,7 +203,7 @@ class Leader:
             return False
         log.warning("voter %d lacks entries up to %d that it had acknowledged: it does not count for now", voter, acknowledged)
         self._core.match_index[voter] = 0
-        self._learners.on_set_back(voter, envelope.storage, self._journal.last.index)
+        self._learners.on_rolled_back(voter, envelope.storage, self._journal.last.index)
         return True
 
     def _acknowledged_by(self, voter: int) -> int:

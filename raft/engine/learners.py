@@ -1,6 +1,6 @@
 """Tracks the nodes whose disk is not admitted: learners, and voters whose disk was replaced or rolled back.
 
-`Learners` is the leader's view of them, and `Standing` is a voter's view of itself.
+`Learners` is the leader's view of them, and `AdmissionStatus` is a voter's view of itself.
 
 The leader sends them the log as it does to any follower, but neither their votes nor their acknowledgments count.
 admitted.py says why, and has an example.
@@ -73,12 +73,12 @@ class Learners:
         self._learners[voter] = _Learner(storage, matched=0, goal=last_index)
         return True
 
-    def on_set_back(self, voter: int, storage: str, last_index: int) -> None:
+    def on_rolled_back(self, voter: int, storage: str, last_index: int) -> None:
         """Record that a voter's admitted disk was rolled back to an older copy, and track the voter as a learner."""
         self._set_back.add(voter)
         self._learners[voter] = _Learner(storage, matched=0, goal=last_index)
 
-    def is_set_back(self, voter: int) -> bool:
+    def is_rolled_back(self, voter: int) -> bool:
         """Return whether the voter's admitted disk was found to be an older copy that lacks acknowledged entries."""
         return voter in self._set_back
 
@@ -122,7 +122,7 @@ class Learners:
                 del self._learners[voter]
 
 
-class Standing:
+class AdmissionStatus:
     """A voter's diagnosis of whether its own disk is admitted, from its log and from what its peers expect.
 
     It only serves the status and the warnings for the operator.

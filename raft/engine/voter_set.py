@@ -57,7 +57,7 @@ class VoterSet:
             return not self._journal.is_partial
         return admitted.storage_of(self._config.node_id) == self._storage_id
 
-    def may_stand(self) -> bool:
+    def may_campaign(self) -> bool:
         """Return whether this node is eligible as a candidate: it is a voter on its admitted disk.
 
         A removed voter stays eligible until it knows that its removal is committed. If only it has that entry, it may be the only
@@ -81,7 +81,7 @@ class VoterSet:
         admitted = self._journal.admitted
         if admitted is None:
             return True
-        return admitted.storage_of(envelope.source) == envelope.storage and not self._learners.is_set_back(envelope.source)
+        return admitted.storage_of(envelope.source) == envelope.storage and not self._learners.is_rolled_back(envelope.source)
 
     def may_elect(self, envelope: Envelope) -> bool:
         """Return whether the sender's vote or pre-vote counts: it is an admitted voter, and has the entries that all voters had.
@@ -135,6 +135,6 @@ class VoterSet:
         if peer not in self.voter_ids:
             return None
         admitted = self._journal.admitted
-        if self._learners.is_set_back(peer):
+        if self._learners.is_rolled_back(peer):
             return ""
         return None if admitted is None else admitted.storage_of(peer)

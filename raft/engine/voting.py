@@ -26,13 +26,13 @@ class Voting:
 
     # As a candidate.
 
-    def may_stand(self) -> bool:
+    def may_campaign(self) -> bool:
         """Return whether this node may become a candidate now, and request the pre-votes that it needs for that.
 
         Called at each tick after the election timer has fired. It normally returns True once a majority has granted pre-votes. A
         sole voter and the target of a leadership transfer need none.
         """
-        if not self._voter_set.may_stand():
+        if not self._voter_set.may_campaign():
             # The leader is silent. Perhaps the voters have changed, and this node must search for them.
             self._core.forget_leader()
             return False
@@ -87,7 +87,7 @@ class Voting:
     def _schedule_early_election(self) -> None:
         """Forget the leader, and make the election timer fire early, after a delay that differs for each voter."""
         delay_s = self._elections.early_delay_s(self._config.node_id, self._voter_set.voter_ids)
-        self._core.stand_by(self._clock.now() + delay_s)
+        self._core.schedule_election(self._clock.now() + delay_s)
         self._core.forget_leader()
 
     def on_timeout_now(self, envelope: Envelope) -> None:

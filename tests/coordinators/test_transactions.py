@@ -11,7 +11,7 @@ from quorumlog.coordinators.results import Body, LogRecord, Result
 from quorumlog.coordinators.transactions.records import TransactionRecord, decode_transaction, encode_transaction
 from quorumlog.coordinators.transactions.shard import TransactionShard
 from quorumlog.coordinators.transactions.state import EPOCH_LAST, EPOCH_MAX, Producer, Transaction, TransactionState
-from quorumlog.coordinators.transactions.transactions import EndDecided, Requested, TransactionConfig
+from quorumlog.coordinators.transactions.transactions import EndDecided, TransactionConfig, TransactionRequest
 from quorumlog.metadata.image import Image
 from quorumlog.metadata.records import CorruptRecord
 from quorumlog.wire.errors import ClusterError, ErrorCode
@@ -52,19 +52,19 @@ class Desk:
         return self.next_id
 
     def init(self, expected: Producer | None = None, *, timeout_ms: int = TIMEOUT_MS, name: str = "x") -> Producer:
-        asked = Requested(1, name, expected)
+        asked = TransactionRequest(1, name, expected)
         spare_id = self.spare_id() if self.shard.needs_producer_id_to_begin(asked) else None
         body = self._ask(self.shard.init_producer(asked, timeout_ms=timeout_ms, spare_id=spare_id, wall_ms=self.wall_ms))
         return Producer(body["producer_id"], body["producer_epoch"])
 
     def add(self, producer: Producer, *partitions: TopicPartition, name: str = "x") -> None:
-        self._ask(self.shard.add_partitions(Requested(1, name, producer), partitions, self.now, self.wall_ms))
+        self._ask(self.shard.add_partitions(TransactionRequest(1, name, producer), partitions, self.now, self.wall_ms))
 
     def verify(self, producer: Producer, *partitions: TopicPartition) -> list[ErrorCode]:
-        return list(self._ask(self.shard.verify_partitions(Requested(1, "x", producer), partitions))["codes"].values())
+        return list(self._ask(self.shard.verify_partitions(TransactionRequest(1, "x", producer), partitions))["codes"].values())
 
     def end(self, producer: Producer, *, commit: bool = True, version: int = V2, name: str = "x") -> Producer:
-        asked = Requested(1, name, producer)
+        asked = TransactionRequest(1, name, producer)
         spare_id = self.spare_id() if self.shard.needs_producer_id_to_end(asked, version) else None
         body = self._ask(self.shard.end(asked, is_commit=commit, client_version=version, spare_id=spare_id, wall_ms=self.wall_ms))
         return Producer(body["producer_id"], body["producer_epoch"])
@@ -73,7 +73,9 @@ class Desk:
         """The markers of all that was decided are written."""
         while self.effects:
             effect = self.effects.pop(0)
-            self._ask(self.shard.complete(Requested(1, effect.transactional_id, effect.transaction.producer), self.wall_ms))
+            self._ask(
+                self.shard.complete(TransactionRequest(1, effect.transactional_id, effect.transaction.producer), self.wall_ms)
+            )
 
     def sleep(self, seconds: float) -> None:
         self.now += seconds
@@ -319,7 +321,7 @@ def test_only_the_end_that_was_decided_is_completed(desk: Desk) -> None:
     desk.complete()
     desk.add(second, A)
     desk.end(second)
-    desk._ask(desk.shard.complete(Requested(1, "x", late.transaction.producer), desk.wall_ms))
+    desk._ask(desk.shard.complete(TransactionRequest(1, "x", late.transaction.producer), desk.wall_ms))
     assert desk.state() is TransactionState.PREPARE_COMMIT
 
 

@@ -5,7 +5,7 @@ from dataclasses import replace
 
 import pytest
 
-from quorumlog.partitions.mirroring import Diverged, Lacking, Stopped
+from quorumlog.partitions.mirroring import Diverged, SourceBehind, Stopped
 from quorumlog.wire.batches import DELETE_HORIZON, read_header
 from quorumlog.wire.records.rewriting import emptied, filler
 from tests.partitions.stage import changed, stored
@@ -69,7 +69,7 @@ def test_a_source_that_lacks_only_the_last_record_is_noticed():
     mirror = Mirror()
     mirror.take(WHOLE)
     mirror.copy.torn_tail()
-    with pytest.raises(Lacking, match="ends at offset 1"):
+    with pytest.raises(SourceBehind, match="ends at offset 1"):
         mirror.take(end=1)
 
 

@@ -343,7 +343,7 @@ def test_a_distant_follower_can_join_while_commits_wait_for_it() -> None:
     core = leader(isr=(1, 2))
     match(core, n2=100, n3=90)
     flow(core, range(100))
-    assert core.isr_wanted(1.0) is None and core.close_followers(1.0) == [3]
+    assert core.isr_wanted(1.0) is None and core.nearly_caught_up_followers(1.0) == [3]
     core.await_follower(3)
     flow(core, range(100, 110))
     assert core.isr_wanted(1.1) == ALL
@@ -358,4 +358,4 @@ def test_commits_continue_if_an_awaited_follower_stalls() -> None:
     core.on_flushed(300)
     assert not advances(core, core.on_acknowledged, 2, 5, 300, 1.0)
     assert advances(core, core.stop_awaiting, 3)
-    assert core.close_followers(1.1) == []
+    assert core.nearly_caught_up_followers(1.1) == []

@@ -223,7 +223,7 @@ class Cluster:
     def elect(self, candidate: int, among: Iterable[int], after_s: float = 1.2) -> bool:
         """Let the candidate's election timer fire in `after_s` seconds, and only it and `among` speak."""
         self.clock.advance(after_s)
-        core_of(self.nodes[candidate]).stand_by(AT_ONCE)
+        core_of(self.nodes[candidate]).schedule_election(AT_ONCE)
         for _ in range(4):
             self.nodes[candidate].tick()
             for voter in among:

@@ -7,7 +7,7 @@ import pytest
 from quorumlog.host.ports import WriteBatch
 from quorumlog.raft.admitted import Admitted
 from quorumlog.raft.engine.learners import Learners
-from quorumlog.raft.errors import Fatal, SetBack, StorageRefused
+from quorumlog.raft.errors import DiskRolledBack, Fatal, StorageRefused
 from quorumlog.raft.identity import allow_old_cluster
 from quorumlog.raft.journal import ADMITTED, NO_OP, _entry_value, _parse_entry
 from quorumlog.raft.recovery import admit_disks, stored_voter
@@ -244,7 +244,7 @@ def test_a_voter_that_is_set_back_counts_again_when_it_has_caught_up(trailing_en
     cluster.nodes[2].snapshot_soon()
     cluster.settle()
     set_back(cluster, 1, older)
-    with pytest.raises(SetBack, match="lacks entries that it had acknowledged"):
+    with pytest.raises(DiskRolledBack, match="lacks entries that it had acknowledged"):
         cluster.run(1.0)
     cluster.kill(1)
     cluster.start(1)
@@ -329,7 +329,7 @@ def test_a_vote_cast_on_an_older_copy_does_not_count() -> None:
     cluster.run(10.0)
     assert not cluster.leaders()
     cluster.start(2)
-    with pytest.raises(SetBack):
+    with pytest.raises(DiskRolledBack):
         cluster.run(10.0)
     cluster.kill(1)
     cluster.start(1)

@@ -34,7 +34,7 @@ class Owner:
         self.sent.append((peer, message))
         return True
 
-    def may_stand(self) -> bool:
+    def may_campaign(self) -> bool:
         return True
 
     def on_elected(self) -> None:
@@ -65,7 +65,7 @@ class Stage:
         self.core = Core(QuorumConfig(node_id=1, voters=(1, 2, 3)), self.journal, self.clock, self.owner)
 
     def elect(self) -> None:
-        self.core.stand_by(AT_ONCE)
+        self.core.schedule_election(AT_ONCE)
         self.core.tick()
         self.core.on_vote(2)
 
@@ -80,7 +80,7 @@ def stage() -> Iterator[Stage]:
 
 def test_a_majority_of_votes_elects(stage: Stage) -> None:
     """The owner hears of it before the term's first entry is in the log, and sends that entry at once."""
-    stage.core.stand_by(AT_ONCE)
+    stage.core.schedule_election(AT_ONCE)
     stage.core.tick()
     assert sorted(stage.owner.sent) == [(2, RequestVote(1, 0)), (3, RequestVote(1, 0))]
     assert (stage.core.role, stage.core.term, stage.core.leader) == (Role.CANDIDATE, 1, None)

@@ -77,7 +77,7 @@ def t2_snapshot_frame_commits() -> Wrong:
 def t3e_vote_counted_twice() -> Wrong:
     """One voter's frame delivered twice is one vote."""
     cluster = Cluster(5).start_all()
-    core_of(cluster.nodes[1]).stand_by(AT_ONCE)
+    core_of(cluster.nodes[1]).schedule_election(AT_ONCE)
     cluster.tick(1)
     for voter in (2, 3):
         cluster.deliver(1, voter)

@@ -71,8 +71,11 @@ GUARDS: dict[str, tuple[Edit, ...]] = {
     # S10: a voter whose election timer fires stands, if it is connected to any other.
     "s10": (
         edit(
-            f"{RAFT}.engine.voting:Voting.may_stand",
-            ("if not self._voter_set.may_stand():", "return bool(self._core.connected) or not self._config.peers\n    if False:"),
+            f"{RAFT}.engine.voting:Voting.may_campaign",
+            (
+                "if not self._voter_set.may_campaign():",
+                "return bool(self._core.connected) or not self._config.peers\n    if False:",
+            ),
         ),
     ),
     # S10: a leader that no follower answers goes on for the 30 s of the library.

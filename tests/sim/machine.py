@@ -12,7 +12,7 @@ from quorumlog.node.compaction.cleaner import InlineCleaner
 from quorumlog.node.config import NodeConfig, load_config
 from quorumlog.node.machine import Host
 from quorumlog.node.node import Node
-from quorumlog.raft.errors import SetBack
+from quorumlog.raft.errors import DiskRolledBack
 from quorumlog.raft.identity import format_quorum, needs_journal
 from quorumlog.raft.quorum import Quorum
 from tests.fakes.disk import SimDisk
@@ -202,7 +202,9 @@ class Machine:
     def _on_fatal(self, process: Process, error: BaseException) -> None:
         """The node says that it must not go on."""
         if not process.is_dead:
-            is_expected = (self.is_damaged and _is_about_storage(error)) or (self.was_set_back and isinstance(error, SetBack))
+            is_expected = (self.is_damaged and _is_about_storage(error)) or (
+                self.was_set_back and isinstance(error, DiskRolledBack)
+            )
             self._world.on_fatal(self, error, expected=is_expected)
 
 

@@ -32,7 +32,7 @@ STEPS = (
 )
 HERE, COORDINATOR = "here", "coordinator"
 
-Reach = Callable[[str], bool]
+UploadCoverage = Callable[[str], bool]
 """Told which step the running process has come to; whether that process was killed for it."""
 
 
@@ -55,7 +55,7 @@ class Trap:
 
 
 @contextmanager
-def watched_steps(reach: Reach) -> Iterator[None]:
+def watched_steps(reach: UploadCoverage) -> Iterator[None]:
     with ExitStack() as patches:
         for owner, name, wrap in (
             (TransactionCoordinator, "end", _before(END_RECEIVED)),
@@ -74,7 +74,7 @@ def watched_steps(reach: Reach) -> Iterator[None]:
 def _before(step: str) -> Any:
     """Of a coroutine: it does not begin, if its process was killed."""
 
-    def wrap(original: Any, reach: Reach) -> Any:
+    def wrap(original: Any, reach: UploadCoverage) -> Any:
         async def wrapped(*args: Any, **named: Any) -> Any:
             if reach(step):
                 await asyncio.get_running_loop().create_future()
@@ -86,7 +86,7 @@ def _before(step: str) -> Any:
 
 
 def _behind(step: str) -> Any:
-    def wrap(original: Any, reach: Reach) -> Any:
+    def wrap(original: Any, reach: UploadCoverage) -> Any:
         async def wrapped(*args: Any, **named: Any) -> Any:
             result = await original(*args, **named)
             if reach(step):
@@ -101,7 +101,7 @@ def _behind(step: str) -> Any:
 def _at(step: str) -> Any:
     """Of a plain function, when it is over."""
 
-    def wrap(original: Any, reach: Reach) -> Any:
+    def wrap(original: Any, reach: UploadCoverage) -> Any:
         def wrapped(*args: Any, **named: Any) -> Any:
             result = original(*args, **named)
             reach(step)
@@ -112,7 +112,7 @@ def _at(step: str) -> Any:
     return wrap
 
 
-def _when_decided(original: Any, reach: Reach) -> Any:
+def _when_decided(original: Any, reach: UploadCoverage) -> Any:
     def wrapped(led: Any, result: Result) -> None:
         original(led, result)
         if any(isinstance(effect, EndDecided) for effect in result.effects):
@@ -121,7 +121,7 @@ def _when_decided(original: Any, reach: Reach) -> Any:
     return wrapped
 
 
-def _when_sent(original: Any, reach: Reach) -> Any:
+def _when_sent(original: Any, reach: UploadCoverage) -> Any:
     """As soon as the call is on its way."""
 
     async def wrapped(*args: Any, **named: Any) -> Any:

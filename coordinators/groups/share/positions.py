@@ -271,10 +271,10 @@ class Positions:
         group = share_group(self._context, group_id)
         if group.members:
             raise ClusterError(ErrorCode.non_empty_group, f"share group {group_id} has {counted(len(group.members), 'member')}")
-        self.check_no_letters(group_id)
+        self.check_no_pending_dead_letters(group_id)
         return group
 
-    def check_no_letters(self, group_id: str) -> None:
+    def check_no_pending_dead_letters(self, group_id: str) -> None:
         """Raise NON_EMPTY_GROUP if a group has unwritten dead-letter records, which would be lost with its positions."""
         group = self._context.groups.get(group_id)
         positions = group.positions.values() if isinstance(group, ShareGroup) else ()

@@ -193,7 +193,7 @@ class Cancellations:
             partition = self._leading.replicas.find((UUID(bytes=topic_id), number))
             if partition is None or partition.role is not Role.LEADER or not self._is_fresh():
                 raise ClusterError(ErrorCode.not_leader_or_follower, f"node {self._node_id} may not lead partition {number}")
-            partition.status.check_sound()
+            partition.status.check_undamaged()
             if partition.has_delayed_records:
                 if (runner := self._runners.get(partition)) is None:
                     raise ClusterError(ErrorCode.not_leader_or_follower, f"node {self._node_id} is stopping")

@@ -28,7 +28,7 @@ from ..feature import Feature, Parts
 from .cancellations import TARGETS_MAX, Cancellations
 from .clocks import TIMEOUT_S, Clocks
 from .reports import WaitingReports
-from .runner import CHECK_S, Lasting, Runner
+from .runner import CHECK_S, ReplicaDelayState, Runner
 
 logger = logging.getLogger(__name__)
 
@@ -53,7 +53,7 @@ class Delays(Feature, Step, Listener):
         self._cancellations = Cancellations(parts, self.runners)
         self._retries = Retries()
         self._first_attempts = FirstAttempts()
-        self._lasting = WeakKeyDictionary[Partition, Lasting]()
+        self._lasting = WeakKeyDictionary[Partition, ReplicaDelayState]()
         self._changes = parts.changes
         self._schedule = PartitionSchedule(parts.changes)
         self._is_reading_clocks = False
@@ -66,7 +66,7 @@ class Delays(Feature, Step, Listener):
         if not self._is_reading_clocks:
             self._is_reading_clocks = True
             self._leading.tasks.spawn(self._read_clocks(), "clocks of other nodes")
-        lasting = self._lasting.setdefault(partition, Lasting())
+        lasting = self._lasting.setdefault(partition, ReplicaDelayState())
         return Runner(partition, lasting, self._leading, self.clocks, self._on_change, self._cancellations.cancel)
 
     def _on_change(self, partition: Partition) -> None:

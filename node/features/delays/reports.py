@@ -73,7 +73,7 @@ class WaitingReports:
         Raises ClusterError if this node does not lead the partition, or the replica is damaged or loading.
         """
         partition.status.check_leads()
-        partition.status.check_sound()
+        partition.status.check_undamaged()
         runner = self._runners.get(partition)
         return None if runner is None else runner.table()
 

@@ -36,7 +36,7 @@ ARRIVALS_MAX = 4_096
 
 
 @dataclass(slots=True)
-class Lasting:
+class ReplicaDelayState:
     """The state of a replica's delayed records that outlasts a leader epoch, and passes from one runner to the next."""
 
     table: Table | None = None
@@ -52,7 +52,7 @@ class Runner(PartitionTask):
     def __init__(
         self,
         partition: Partition,
-        lasting: Lasting,
+        lasting: ReplicaDelayState,
         leading: Leading,
         clocks: Clocks,
         on_change: Callable[[Partition], None],

@@ -1,6 +1,6 @@
 """Measures the lag of the groups that this node coordinates. Nothing is stored, and nothing runs between two measurements.
 
-    Lag.measure -> GroupShard.readers -> Remainders.after -> (gRPC) Tally.add -> TopicLag.take -> observers
+    Lag.measure -> GroupShard.readers -> LagCounter.after -> (gRPC) Tally.add -> TopicLag.take -> observers
 
 Lag is the number of records that a group has yet to process, which is not a difference of offsets. For example:
 
@@ -35,7 +35,7 @@ from ...leading.reports import Question, Reporter
 from ...measures.metrics import PARTITION, SECONDS, Observation, Observe, gauge, single
 from ..feature import Feature, Parts
 from .lags import TopicLag
-from .remainders import Remainders
+from .remainders import LagCounter
 
 READERS_MAX = 2_000
 PARTITIONS_MAX = 20_000
@@ -75,7 +75,7 @@ class Lag(Feature):
         self._groups = parts.groups
         self._clock = parts.leading.clock
         self._is_fresh = parts.is_fresh
-        self._remainders = Remainders(parts)
+        self._remainders = LagCounter(parts)
         self._lags: list[TopicLag] = []  # the result of the last measurement
         self._omitted = 0  # the readers that the last measurement left out because of the limits
         self._losses: dict[tuple[str, str], Loss] = {}  # by group and topic

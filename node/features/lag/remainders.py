@@ -57,7 +57,7 @@ class Count(NamedTuple):
     remainder: Remainder  # the cursor's result in the response, which its ranges share
 
 
-class Remainders:
+class LagCounter:
     """The client and the server of the call that counts the records after groups' offsets. `Lag` owns it."""
 
     def __init__(self, parts: Parts) -> None:

@@ -19,7 +19,7 @@ from typing import Any
 from quorumlog.host.sleep import sleep
 from quorumlog.metadata.configs.mirror import MirrorConfig
 from quorumlog.metadata.image import Endpoint
-from quorumlog.partitions.mirroring import Lacking, Stopped
+from quorumlog.partitions.mirroring import SourceBehind, Stopped
 from quorumlog.wire.client.conversation import Request
 from quorumlog.wire.codec import Struct
 from quorumlog.wire.codes import ApiKey, ErrorCode
@@ -301,7 +301,7 @@ def _route_of(led_copy: LedCopy, topic: Struct | None, partition: Struct | None,
     """
     tp = led_copy.partition.tp
     if topic is None or topic.error_code == ErrorCode.unknown_topic_or_partition:
-        raise Lacking(f"the source has no topic {tp.topic} any more")
+        raise SourceBehind(f"the source has no topic {tp.topic} any more")
     check(topic.error_code, f"topic {tp.topic}")
     if NO_TOPIC_ID != led_copy.source_id != topic.topic_id != NO_TOPIC_ID:
         raise Stopped(f"the source has deleted the topic {tp.topic}, and created it again")

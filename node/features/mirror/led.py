@@ -33,7 +33,7 @@ from quorumlog.metadata.image import Endpoint, Image
 from quorumlog.metadata.levels import DISASTER_RECOVERY
 from quorumlog.metadata.requests import MirrorReport
 from quorumlog.partitions.log.scan import DamagedBatch
-from quorumlog.partitions.mirroring import ABSENCE_MS_MIN, Copy, Diverged, Lacking, Stopped
+from quorumlog.partitions.mirroring import ABSENCE_MS_MIN, Copy, Diverged, SourceBehind, Stopped
 from quorumlog.partitions.partition import Partition
 from quorumlog.wire import reports
 from quorumlog.wire.batches import BatchError
@@ -162,7 +162,7 @@ class LedCopy(PartitionTask):
         """
         assert self.route is not None
         if (epoch := self.route.leader_epoch) < self.source_epoch:
-            raise Lacking(f"the source has leader epoch {epoch}, and had {self.source_epoch}: its topic was created again")
+            raise SourceBehind(f"the source has leader epoch {epoch}, and had {self.source_epoch}: its topic was created again")
         self.copy.check_epoch(self.source_epoch, end)
         self._checked_epoch = epoch
 
@@ -285,7 +285,7 @@ class LedCopy(PartitionTask):
         if isinstance(error, DamagedBatch):
             self.partition.status.note_damage(error)
         is_stop = isinstance(error, Stopped)
-        if isinstance(error, Lacking):
+        if isinstance(error, SourceBehind):
             self._lacking_since = self._clock.now() if self._lacking_since is None else self._lacking_since
             is_stop = self._clock.now() - self._lacking_since >= LACKING_S
         failure = "stopped" if is_stop else "failing", str(error)

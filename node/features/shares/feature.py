@@ -27,13 +27,13 @@ from ...measures.metrics import PARTITION, Observation, Observe, counter, gauge,
 from ..feature import Feature, Parts
 from .dead_letters import DeadLetters
 from .heartbeats import Heartbeats
-from .indirect import Indirect
+from .indirect import AcknowledgmentForwarder
 from .inspections import Inspections
 from .positions import PositionKeeper
 from .reading import ShareReader
 from .reports import deliveries_of
 from .sessions import ShareSession, ShareSessions
-from .share_partition import SharePartition, Surroundings
+from .share_partition import ShareContext, SharePartition
 from .summons import Summons
 
 CHECK_S = 5.0  # between two checks of the leases: a leader learns of a reset in no other way
@@ -100,10 +100,10 @@ class Shares(Feature):
         self.outcomes: dict[str, Counter[str]] = {}  # by group, while it has a share partition here
         self._keeper = PositionKeeper(parts)
         self.inspections = Inspections(parts, find=self.find, load=self.load)
-        self.indirect = Indirect(parts, self.load)
+        self.indirect = AcknowledgmentForwarder(parts, self.load)
         self.heartbeats = Heartbeats(parts)
         self.summons = Summons(parts, self.sessions)
-        self._around = Surroundings(
+        self._around = ShareContext(
             self._clock,
             self._tasks,
             new_reader=partial(ShareReader, parts, CacheRoom()),
@@ -331,7 +331,10 @@ class Shares(Feature):
 
         Such members may all be busy, and they are summoned only while it is loaded.
         """
-        return any(session.asks_in_turn and share.place in session.wanted for session in self.sessions.in_group(share.group_id))
+        return any(
+            session.fetches_one_node_at_a_time and share.place in session.wanted
+            for session in self.sessions.in_group(share.group_id)
+        )
 
     async def _check(self) -> None:
         """Unload idle share partitions and check the leases of the others, every `CHECK_S`, as long as there are any."""

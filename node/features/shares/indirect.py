@@ -26,7 +26,7 @@ LEADER_TIMEOUT_S = 2.0
 CALL_TIMEOUT_S = 10.0
 
 
-class Indirect:
+class AcknowledgmentForwarder:
     """The handler of acknowledgments that must be forwarded to a new leader, and of operators' unlocks and replays.
 
     `Shares` owns it, and loads the share partitions for it.

@@ -42,14 +42,14 @@ class ShareSession:
     wakes: list[Callable[[], None]] = field(default_factory=list)  # callbacks that wake its waiting fetches
 
     @property
-    def asks_in_turn(self) -> bool:
+    def fetches_one_node_at_a_time(self) -> bool:
         """Whether the member's client is librdkafka, which fetches from one node at a time, after it has finished its records."""
         return "rdkafka" in "".join(self.client.software)
 
     @property
     def may_fetch_ahead(self) -> bool:
         """Whether the member's client may fetch more records while it still processes earlier ones, as franz-go does."""
-        return not self.asks_in_turn and self.client.software[0] != "apache-kafka-java"
+        return not self.fetches_one_node_at_a_time and self.client.software[0] != "apache-kafka-java"
 
     def change(self, added: Iterable[TopicIdPartition], forgotten: Iterable[TopicIdPartition]) -> list[TopicIdPartition]:
         """Add partitions to the session and remove the forgotten ones, and return those that are new.

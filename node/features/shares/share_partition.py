@@ -54,7 +54,7 @@ HOLDERS_CHECKED_S = 1.0
 Stored = asyncio.Future[ClusterError | None]
 
 
-class Surroundings(Value, frozen=True):
+class ShareContext(Value, frozen=True):
     """The services and callbacks of the node that all its share partitions use."""
 
     clock: Clock
@@ -76,7 +76,7 @@ class SharePartition:
     """
 
     def __init__(
-        self, group_id: str, partition: Partition, config: ShareConfig, outcomes: Counter[str], around: Surroundings
+        self, group_id: str, partition: Partition, config: ShareConfig, outcomes: Counter[str], around: ShareContext
     ) -> None:
         self.group_id = group_id
         self.partition = partition

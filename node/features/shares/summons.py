@@ -61,7 +61,7 @@ class Summons:
     def review(self, group_id: str) -> None:
         """Start or wake the tasks that notify the other nodes of the group's members for which this node has records."""
         image = self._cluster.image
-        if image.level < QUEUES or not any(session.asks_in_turn for session in self._sessions.in_group(group_id)):
+        if image.level < QUEUES or not any(session.fetches_one_node_at_a_time for session in self._sessions.in_group(group_id)):
             return
         for node_id, broker in sorted(image.brokers.items()):
             if (wakeup := self._senders.get((group_id, node_id))) is not None:
@@ -85,7 +85,7 @@ class Summons:
                 epochs = {
                     session.member_id: session.epoch
                     for session in sessions
-                    if session.asks_in_turn and self._has_records(session)
+                    if session.fetches_one_node_at_a_time and self._has_records(session)
                 }
                 if not epochs and not sent:
                     break

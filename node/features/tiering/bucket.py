@@ -135,7 +135,7 @@ class Bucket:
         unchanged = ClaimBucket(replace(claim, is_claimed=False))  # the controller never takes a claim back
         return (await self._controller.answer(unchanged, timeout_s=self.controller_timeout_s)).index
 
-    async def catch_up(self) -> None:
+    async def require_current_metadata(self) -> None:
         """Verify that this node has all metadata that was committed before this call. Raises ClusterError if it does not."""
         if await self.barrier() > self._cluster.image.index:
             raise ClusterError(ErrorCode.request_timed_out, "its metadata is out of date")

@@ -88,7 +88,7 @@ class Flushes:
         if not self.bucket.is_ours:
             raise ObjectStoreError(self.health.error_of(self.bucket) or "it does not use the object store yet")
         if not flush.has_begun:
-            await self.bucket.catch_up()
+            await self.bucket.require_current_metadata()
             flush.has_begun = True
         if not self._pursue(flush) and not flush.has_metadata:
             await self.watermarks.save(is_flush=True)

@@ -63,7 +63,9 @@ class Rebuild(MaintenanceJob):
         catalog = self._catalog
         with suppress(Unreadable):
             await catalog.load()
-        await self._shared.bucket.catch_up()  # a former leader misses its manifest, too; this ends its partition task
+        await (
+            self._shared.bucket.require_current_metadata()
+        )  # a former leader misses its manifest, too; this ends its partition task
         stamp = Stamp(*catalog.recorded.manifest)
         end = catalog.recorded.end_offset
         self._shared.health.on_failure(self, f"the manifest of {self.partition.tp} is missing or damaged, and is being rebuilt")

@@ -98,7 +98,7 @@ class Scrub(MaintenanceJob):
             self.suspected = self.suspected.plus(*new)
             self._shared.changes.note(self.partition)
 
-    def on_sound(self, segment: RemoteSegment) -> None:
+    def on_intact(self, segment: RemoteSegment) -> None:
         """Note that an object was read intact, so that its offsets no longer count as lost."""
         if self._lost:
             self._lost = self._lost.minus(*span(segment))
@@ -166,7 +166,9 @@ class Scrub(MaintenanceJob):
         suspects = [entry for entry, cause in zip(chosen, await each(self._damage_of, chosen), strict=True) if cause]
         if suspects:
             self.suspect(*map(span, suspects))
-            await self._shared.bucket.catch_up()  # a later leader may have merged them; this ends the partition task
+            await (
+                self._shared.bucket.require_current_metadata()
+            )  # a later leader may have merged them; this ends the partition task
         for segment, cause in zip(suspects, await each(self._damage_of, suspects), strict=True):  # a download can be wrong, too
             if cause and await self._catalog.has(segment):
                 await self._on_damaged(segment, cause)
@@ -182,7 +184,7 @@ class Scrub(MaintenanceJob):
             await self._shared.thread.run(partial(unpack, data := await self._store.get(key), segment))
         except (NoSuchObject, CorruptObject) as error:
             return damage_text(self._store.url, key, error)
-        self.on_sound(segment)
+        self.on_intact(segment)
         return None if batches_size(data) == segment.size else f"{key} is back, and overlaps its repair"
 
     async def _on_damaged(self, segment: RemoteSegment, cause: str) -> None:

@@ -184,7 +184,7 @@ class Tiering:
         parsed = parse_key(key)
         if parsed and (log := self.led.get(self._replicas.by_id.get((parsed.topic_id, parsed.partition)))):
             if is_intact:
-                log.scrub.on_sound(segment)
+                log.scrub.on_intact(segment)
             else:
                 log.scrub.suspect(span(segment))
 

@@ -117,7 +117,7 @@ class WatermarkWriter:
         behind = [upload for upload in self._uploads() if upload not in self._goals and self._needs_goal(upload)]
         if behind or self._switched_off(decided):
             wall_ms = self._clock.wall_ms()
-            await self._bucket.catch_up()  # a deposed leader may lack records of these transactions
+            await self._bucket.require_current_metadata()  # a deposed leader may lack records of these transactions
             # A mirror can still copy commits of any time.
             self._goals |= {upload: (Goal(upload), decided, 0 if upload.partition.mirror else wall_ms) for upload in behind}
             self._outdated.difference_update(behind)

@@ -13,7 +13,7 @@ from quorumlog.host.worker import ThreadWorker
 from quorumlog.node.compaction.cleaner import CleaningFailed
 from quorumlog.node.compaction.frames import Closed, done_of, job_head, job_of, read_frame, report, write_frame
 from quorumlog.node.compaction.process_cleaner import ProcessCleaner
-from quorumlog.partitions.compaction.compaction import Cleaning
+from quorumlog.partitions.compaction.compaction import RunningPass
 from quorumlog.partitions.compaction.job import CleanedGroup, CleanedLog, CleaningJob, ProducerEnd, Source
 from quorumlog.partitions.log.scan import DamagedBatch
 from quorumlog.partitions.partition import Partition
@@ -34,7 +34,7 @@ def stage(path: Path) -> tuple[Host, Partition]:
     return host, partition
 
 
-def begun(partition: Partition, map_bytes: int = 1 << 20) -> Cleaning:
+def begun(partition: Partition, map_bytes: int = 1 << 20) -> RunningPass:
     return partition.compaction.begin(1000, map_bytes=map_bytes, map_load=0.9)
 
 

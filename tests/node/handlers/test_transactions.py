@@ -13,7 +13,7 @@ from quorumlog.coordinators.groups.shard import GroupShard
 from quorumlog.coordinators.results import Result, Waiter
 from quorumlog.coordinators.transactions.shard import TransactionShard
 from quorumlog.coordinators.transactions.state import Producer
-from quorumlog.coordinators.transactions.transactions import EndDecided, Requested, TransactionConfig
+from quorumlog.coordinators.transactions.transactions import EndDecided, TransactionConfig, TransactionRequest
 from quorumlog.metadata.configs.group import GroupConfig
 from quorumlog.node.api_table import API_TABLE
 from quorumlog.node.coordination.messages import MarkerOrder
@@ -52,19 +52,19 @@ class Shell:
     # --- of transactions
 
     async def init_producer(self, transactional_id: str, timeout_ms: int, expected: Producer | None) -> Outcome:
-        asked = Requested(1, transactional_id, expected)
+        asked = TransactionRequest(1, transactional_id, expected)
         return self._done(lambda: self.shard.init_producer(asked, timeout_ms=timeout_ms, spare_id=PRODUCER_ID, wall_ms=WALL_MS))
 
     async def add_partitions(
         self, transactional_id: str, producer: Producer, partitions: Collection[TopicPartition], *, only_verify: bool = False
     ) -> Outcome:
-        asked = Requested(1, transactional_id, producer)
+        asked = TransactionRequest(1, transactional_id, producer)
         if only_verify:
             return self._done(lambda: self.shard.verify_partitions(asked, partitions))
         return self._done(lambda: self.shard.add_partitions(asked, partitions, 0.0, WALL_MS))
 
     async def end(self, transactional_id: str, producer: Producer, *, is_commit: bool, client_version: int) -> Outcome:
-        asked = Requested(1, transactional_id, producer)
+        asked = TransactionRequest(1, transactional_id, producer)
 
         def end() -> Result:
             return self.shard.end(
@@ -93,7 +93,7 @@ class Shell:
     def complete(self) -> None:
         """All markers are written."""
         for effect in self.decided:
-            self.shard.complete(Requested(1, effect.transactional_id, effect.transaction.producer), WALL_MS)
+            self.shard.complete(TransactionRequest(1, effect.transactional_id, effect.transaction.producer), WALL_MS)
         self.decided.clear()
 
     # --- of groups, producer ids and markers

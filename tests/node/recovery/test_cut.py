@@ -6,7 +6,7 @@ from uuid import UUID
 from hypothesis import given
 from hypothesis import strategies as st
 
-from quorumlog.node.recovery.cut import Commit, Part, Reach, find_cut
+from quorumlog.node.recovery.cut import Commit, Part, UploadCoverage, find_cut
 from quorumlog.partitions.remote.commits import CommitNote, decode_note
 from quorumlog.partitions.remote.upload_watermarks import UploadWatermarks, decode_watermarks
 from quorumlog.wire.batches import read_header
@@ -42,7 +42,7 @@ def test_the_cut_is_the_greatest_without_a_partial_transaction(rng):
         Commit(one.producer_id, one.note, {at: part for at, part in one.parts.items() if part.marker < uploaded[at]})
         for one in whole
     ]
-    cut = find_cut([one for one in commits if one.parts], Reach(UploadWatermarks(), PLACES, 0), {})
+    cut = find_cut([one for one in commits if one.parts], UploadCoverage(UploadWatermarks(), PLACES, 0), {})
     ends = uploaded | cut.ends
 
     def is_valid(ends):
@@ -59,12 +59,12 @@ def test_a_transaction_whose_records_precede_the_cut_stays_committed():
     torn = Commit(1, note_of([A, C]), {A: Part(0, 1, 2)})
     whole = Commit(2, note_of([A, B]), {A: Part(1, 2, 3), B: Part(0, 1, 1)})
     later = Commit(3, note_of([A, B]), {A: Part(4, 5, 5), B: Part(2, 3, 3)})
-    cut = find_cut([torn, whole, later], Reach(UploadWatermarks(), PLACES, 0), {})
+    cut = find_cut([torn, whole, later], UploadCoverage(UploadWatermarks(), PLACES, 0), {})
     assert (cut.ends, cut.committed, cut.behind) == ({A: 2, B: 3}, {(A, 2)}, {C})
 
 
 def test_a_partition_is_in_doubt_beyond_its_watermark_or_if_the_metadata_is_too_old_for_it():
-    reach = Reach(
+    reach = UploadCoverage(
         decode_watermarks(UploadWatermarks((), {A: (5,)}).merged(UploadWatermarks((), {A: (2, 1), B: (3,)})).encode()), [A, B], 10
     )
     assert [reach.in_doubt(note_of(PLACES, decision)) for decision in (3, 5, 6)] == [[], [B], [B, A]]
@@ -73,7 +73,7 @@ def test_a_partition_is_in_doubt_beyond_its_watermark_or_if_the_metadata_is_too_
 
 
 def test_a_new_partition_casts_no_doubt_on_old_transactions_with_too_many_partitions_to_name():
-    reach = Reach(UploadWatermarks((), {A: (5,)}), [A, B], 10)
+    reach = UploadCoverage(UploadWatermarks((), {A: (5,)}), [A, B], 10)
     assert [reach.in_doubt(note_of([], decision)) for decision in (5, 6)] == [[], [A, B]]
 
 

@@ -70,7 +70,7 @@ class FakePartition:
         self.proposed.append(isr)
         self.wanted = None
 
-    def close_followers(self, _now: float) -> list[int]:
+    def nearly_caught_up_followers(self, _now: float) -> list[int]:
         return []
 
     def isr_refused(self) -> None:

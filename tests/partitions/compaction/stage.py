@@ -6,7 +6,7 @@ from typing import Any
 
 from quorumlog.metadata.configs.topic import TopicConfig
 from quorumlog.partitions.compaction.cleaner import FilesOfDisk, clean
-from quorumlog.partitions.compaction.compaction import Cleaning
+from quorumlog.partitions.compaction.compaction import RunningPass
 from quorumlog.partitions.compaction.job import CleanedGroup, CleanedLog
 from quorumlog.partitions.log.scan import DamagedBatch
 from quorumlog.partitions.partition import Partition
@@ -58,7 +58,7 @@ def compact(
 def _run(
     partition: Partition,
     host: Host,
-    cleaning: Cleaning,
+    cleaning: RunningPass,
     wall_ms: int,
     between: Callable[[], None],
     unfinished: Callable[[], None],

@@ -89,4 +89,4 @@ def compare(index: OffsetIndex, twin: Twin, end: int) -> None:
         for timestamp in (-1, 0, 3, 10, 100):
             assert index.floor_time(base, following, timestamp) == twin.floor_time(base, timestamp)
     last = twin.entries[-1][1].offset if twin.entries else -1
-    assert not index.is_known_from(last + 1)
+    assert not index.has_data_from(last + 1)

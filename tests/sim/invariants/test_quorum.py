@@ -112,7 +112,7 @@ def test_what_a_failing_store_did_not_keep_was_no_promise() -> None:
     """The store refuses a write, and the voter stops with a term in memory that is not on its disk."""
     voters = led()
     voters.stores[2].fail_next("write")
-    core_of(voters.nodes[2]).stand_by(AT_ONCE)
+    core_of(voters.nodes[2]).schedule_election(AT_ONCE)
     with pytest.raises(Fatal):
         voters.elect(2, (3,), after_s=5.0)
     voters.shown.look()

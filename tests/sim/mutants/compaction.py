@@ -30,7 +30,7 @@ COMPACTION: tuple[Mutant, ...] = (
         needs="A batch at the end of a segment whose keys all come again.",
         edits=(
             edit(
-                "quorumlog.partitions.compaction.record_filter:RecordFilter.left_of",
+                "quorumlog.partitions.compaction.record_filter:RecordFilter.compact_batch",
                 ("if not is_last and not self._is_needed(", "if not self._is_needed("),
             ),
         ),
@@ -57,7 +57,7 @@ COMPACTION: tuple[Mutant, ...] = (
         needs="A log with such a batch: leaders that read what they store take none.",
         edits=(
             edit(
-                "quorumlog.partitions.compaction.record_filter:RecordFilter.left_of",
+                "quorumlog.partitions.compaction.record_filter:RecordFilter.compact_batch",
                 ("except BatchError:", "except ZeroDivisionError:"),
             ),
         ),

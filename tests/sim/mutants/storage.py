@@ -99,7 +99,7 @@ STORAGE: tuple[Mutant, ...] = (
         name="shared-recovery-does-not-sync",
         breaks="The files of logs that are recovered together are synced before their checkpoints are written.",
         needs="kill -9 between an append and its sync, and a new start; for clients, a power cut soon after.",
-        edits=(edit("quorumlog.partitions.log.unsaved:Unsaved.save", ("sync_all(self.files,", "sync_all([],")),),
+        edits=(edit("quorumlog.partitions.log.unsaved:PendingSyncs.save", ("sync_all(self.files,", "sync_all([],")),),
         seeds=70,
         judge="trio",
     ),
