@@ -2,13 +2,13 @@
 
 `quorumlog cdc run` uses it. docs/cdc.md describes the events.
 
-change_capture                  copies, follows the stream, commits, and tries again
-position, streaming, events     decide: pure, tested without a database
+change_capture                  copies the tables, follows the stream, commits, and retries after failures
+position, streaming, events     decide which events are sent: pure, tested without a database
 source                          what a capture needs of a database
 postgres/, mysql/, mongodb/     one such source each; they do not know each other
 kinds, envelope, writers        how rows appear in events
-publisher                       the cluster
-verifying, comparison, reading  whether the topics lead to the tables
+publisher                       writes events and positions to the cluster
+verifying, comparison, reading  check that replaying the topics gives the rows of the tables
 
 Change here: what is captured; the format of events.
 """

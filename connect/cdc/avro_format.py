@@ -30,7 +30,7 @@ NOT_IN_NAMES = re.compile(r"\W", re.ASCII)
 
 
 class Subjects:
-    """Registers the schemas of a capture. `urls` are separated by commas."""
+    """A client that registers a capture's schemas in a schema registry. `urls` are separated by commas."""
 
     def __init__(self, urls: str) -> None:
         try:
@@ -39,7 +39,10 @@ class Subjects:
             raise CaptureError(f"schema_registry: {error}") from error
 
     def register(self, subject: str, schema: Schema) -> int:
-        """Returns the id. Raises CaptureError if the registry refuses the schema, and ClusterError if it may accept it later."""
+        """Register the schema under the subject, and return its id.
+
+        Raises CaptureError if the registry refuses the schema, and ClusterError if it may accept it later.
+        """
         try:
             return int(self.registry.send("POST", "subjects", subject, "versions", body={"schema": to_json(schema)})["id"])
         except (Refusal, Unreachable) as error:
@@ -50,13 +53,18 @@ class Subjects:
 
 
 def reason_of(error: AdminError) -> str:
-    """Shorten an error of the registry, which may contain whole schemas. A capture has its login only in the URL."""
+    """Return a short message for a registry error, which may contain whole schemas.
+
+    For a refused login, it says how to put the login into the URL.
+    """
     if isinstance(error, Refusal) and error.status == UNAUTHORIZED:
         return "it needs another login; write schema_registry as https://USER:PASSWORD@HOST"
     return str(error)[:ERROR_MAX]
 
 
 class AvroFormat:
+    """The `Format` that encodes events in Avro, and registers their schemas."""
+
     def __init__(self, registry: Subjects) -> None:
         self._registry = registry
 
@@ -68,7 +76,7 @@ class AvroFormat:
 
 
 class AvroWriter:
-    """For one table with one set of columns."""
+    """The `Writer` that encodes keys and values in Avro, for one table with one set of columns."""
 
     def __init__(self, server: Server, table: Table, registry: Subjects) -> None:
         topic = server.topic(table)
@@ -86,7 +94,7 @@ class AvroWriter:
         self._source = server.source(table)
 
     def _add_defaults(self, fields: Sequence[dict[str, Any]], key_indexes: Sequence[int]) -> None:
-        """Otherwise a new column that is NOT NULL would be an incompatible change."""
+        """Give required non-key fields a default, so that adding a NOT NULL column is a compatible schema change."""
         for place, (_, _, zero, _) in enumerate(self._columns):
             if zero is not None and place not in key_indexes:
                 fields[place]["default"] = _default(zero)
@@ -95,7 +103,7 @@ class AvroWriter:
         return {name: convert(value) for (name, convert), value in zip(self._keys, key, strict=True)}
 
     def header(self, key: Key) -> bytes:
-        """In JSON, because headers have no schema."""
+        """Encode a key for a record header. It is JSON, because headers have no schema."""
         return to_json(self._key_struct(key)).encode()
 
     def key(self, key: Key) -> bytes:
@@ -116,6 +124,7 @@ class AvroWriter:
         return self._encode_value(value)
 
     def _struct(self, row: Row, *, is_old: bool) -> dict[str, Any]:
+        """Convert a row's texts to an Avro record, with substitutes for the values that the log lacks."""
         found = {}
         for (name, convert, missing, unavailable), value in zip(self._columns, row, strict=True):
             if value is UNCHANGED:
@@ -140,7 +149,7 @@ def _encoder(registry: Subjects, subject: str, schema: Any) -> Encode:
 
 
 def _default(value: Any) -> Any:
-    """As schemas write it: bytes are the characters with these numbers."""
+    """Convert a default value to the form that Avro schemas use: each byte becomes the character with that number."""
     match value:
         case bytes():
             return value.decode("latin-1")
@@ -151,13 +160,13 @@ def _default(value: Any) -> Any:
 
 
 def avro_name(name: str) -> str:
-    """Avro allows letters, digits and underscores."""
+    """Return a valid Avro name: only letters, digits and underscores, and no digit first."""
     found = NOT_IN_NAMES.sub("_", name)
     return f"_{found}" if found[:1].isdigit() else found
 
 
 def check_field_names(table: str, columns: Sequence[str]) -> None:
-    """Raises CaptureError if two columns would have the same field."""
+    """Raise CaptureError if two columns of the table would get the same Avro field name."""
     fields: dict[str, str] = {}
     for column in columns:
         if (other := fields.setdefault(avro_name(column), column)) != column:
@@ -168,7 +177,10 @@ def check_field_names(table: str, columns: Sequence[str]) -> None:
 
 
 def avro_schema(schema: Schema, known: set[str]) -> Any:
-    """Of a schema of Kafka Connect. Records in `known` are only named, because Avro defines a name once."""
+    """Convert a Kafka Connect schema to an Avro schema.
+
+    `known` collects the names of the records defined so far. These are only referenced, because Avro defines a name once.
+    """
     match schema["type"]:
         case "struct":
             return _record(schema, known)

@@ -16,7 +16,10 @@ from quorumlog.connect.errors import ClusterError
 
 
 class AvroEvents(Subjects):
-    """Decodes events, and only reads the registry. It keeps new schemas for itself, with ids that no registry gives."""
+    """A decoder of Avro events that never writes to the schema registry.
+
+    It keeps newly registered schemas in memory, under ids above those of any registry.
+    """
 
     def __init__(self, urls: str) -> None:
         super().__init__(urls)
@@ -29,7 +32,7 @@ class AvroEvents(Subjects):
         return number
 
     def decode(self, content: bytes, header: bytes | None, subject: str) -> Any:
-        """Raises ValueError, and ClusterError if the registry fails."""
+        """Decode a key or value in Avro. Raises ValueError if it is unreadable, and ClusterError if the registry fails."""
         try:
             if (framed := unframe(content, header, subject)) is None:
                 raise PayloadError("is not Avro with the id of a schema")
@@ -43,6 +46,6 @@ class AvroEvents(Subjects):
 
 
 def _codec(text: str) -> Callable[[bytes], Any]:
-    """Make the function that decodes the data of a schema. Logical types stay the types beneath them, as in JSON."""
+    """Return a function that decodes data of this Avro schema. Logical types keep their underlying types, as in JSON."""
     parsed = fastavro.parse_schema(json.loads(text, object_hook=lambda found: {**found, "logicalType": ""}))
     return lambda data: json.loads(to_json(fastavro.schemaless_reader(BytesIO(data), parsed, None)))

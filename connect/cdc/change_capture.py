@@ -1,7 +1,21 @@
-"""Captures the changes of a database: copies the tables, then follows the stream of changes.
+"""Runs a change capture: copies the tables of a database, then follows its stream of changes.
 
-run       one attempt after the other, until it is stopped
-attempt   take the turn, find the last position, copy the tables that are not copied, follow the stream
+`Capture.run` makes one attempt after another until it is stopped. Each attempt takes the turn (the lock that admits one process
+per capture name), loads the last position, copies the tables that are not copied yet, and follows the stream.
+
+The handover from the snapshot to the stream, for a table with the keys 1 and 2:
+
+    LSN   database                    capture
+    100                               stores the position 100, where the stream will begin
+    110   commits an update of row 1
+    120                               takes a snapshot, which sees that update
+    130   commits an update of row 2
+                                      publishes both rows as of 120, and stores `Part(lsn=120, last=None)` with them
+                                      starts the stream at 100
+                                      skips the update at 110: the copy contains it, because 110 < 120
+                                      publishes the update at 130
+
+So each change is published once: in the copy or by the stream. `position` shows a copy that was interrupted.
 """
 
 import time
@@ -28,18 +42,18 @@ from quorumlog.connect.wal.pgoutput import Row
 TURN_S = 2.0  # between two attempts to take the turn
 PAUSE_S, PAUSE_MAX_S = 0.5, 10.0  # after a problem; doubled each time
 WATCH_S = 5.0  # between two checks of the turn, and between two positions while nothing changes
-POLL_S = 0.1
-COMMIT_S = 1.0  # a transaction of the cluster is not open for longer, if the transactions of the database permit it
+POLL_S = 0.1  # the longest wait for the next message of the stream
+COMMIT_S = 1.0  # commit to the cluster after this time, as soon as the database's current transaction has ended
 COPY_COMMIT_S = 5.0  # the same for copied rows
-CHANGES_MAX = 20_000  # after which it is ended with the next transaction of the database
-COPIED_MAX = 100_000
-PARTIAL_CHANGES, PARTIAL_S = 120_000, 20.0  # after which it is ended within one
+CHANGES_MAX = 20_000  # commit after this many changes, as soon as the database's current transaction has ended
+COPIED_MAX = 100_000  # commit after this many copied rows
+PARTIAL_CHANGES, PARTIAL_S = 120_000, 20.0  # commit after these even within a transaction of the database
 
 NEW_KEY, OLD_KEY = "__debezium.newkey", "__debezium.oldkey"  # headers, if a row gets another key
 
 
 class Target(Protocol):
-    """Where the events go; see `Publisher`."""
+    """The transactional destination of a capture's events and positions. `Publisher` implements it."""
 
     def start(self) -> Position | None: ...
     def send(self, topic: str, key: bytes | None, value: bytes | None, headers: Sequence[tuple[str, bytes]] = ()) -> None: ...
@@ -47,38 +61,42 @@ class Target(Protocol):
 
 
 class Stopped(Exception):
-    """Somebody wants the capture to end."""
+    """Raised inside a capture to end it after a stop was requested."""
 
 
 @dataclass(frozen=True, slots=True)
 class Progress:
     """What a capture has done since its start, and what it does now."""
 
-    state: str = "starting"  # standby, copying, streaming
+    state: str = "starting"  # later standby, copying or streaming
     changes: int = 0
     copied: int = 0  # rows
-    table: str = ""  # that is copied
-    tables_left: int = 0  # to copy, with this one
+    table: str = ""  # the table that is being copied
+    tables_left: int = 0  # tables still to copy, including this one
     table_copied: int = 0  # rows of this table
     table_rows: int = -1  # the database's estimate
-    slot_lag_bytes: int = 0  # of its log that the database keeps for this capture
+    slot_lag_bytes: int = 0  # how much of its log the database keeps for this capture
     behind_s: float = 0.0  # age of the last change when it was published
     problem: str = ""
     notice: str = ""  # the last one: what the capture waits for, leaves out, or copies again
 
 
 class Capture:
-    """All attempts of one process."""
+    """A change capture in one process, which makes a new attempt after each temporary failure."""
 
     def __init__(self, config: Config, settings: Mapping[str, Any], stop: Stop, on_progress: Callable[[Progress], None]) -> None:
-        """`settings` are librdkafka's: where the cluster is, and how to authenticate there."""
+        """Prepare the capture. `settings` are librdkafka's: where the cluster is, and how to authenticate there."""
         self._config, self._settings, self._stop, self._on_progress = config, dict(settings), stop, on_progress
         self.progress = Progress()
-        self.failure = ""  # of the last attempt, until another one has come further
+        self.failure = ""  # the error of the last failed attempt; cleared when another one makes progress
         self._batch_bytes = BATCH_BYTES
 
     def run(self, *, until_current: bool = False) -> Progress:
-        """Until `stop` is set, or everything is published that was committed before. Raises CaptureError if a person must act."""
+        """Capture changes until `stop` is set, and return the final progress.
+
+        With `until_current`, also end once everything that was committed before the stream began is published. Raises
+        CaptureError if the operator must act.
+        """
         failures, was_standby = 0, False
         while not self._stop.is_set():
             try:
@@ -105,7 +123,7 @@ class Capture:
         return self.progress
 
     def on_success(self) -> None:
-        """Something is published, or nothing is left to publish."""
+        """Clear the reported failure, because something was published or nothing is left to publish."""
         if self.failure:
             self.failure = ""
             self.report(problem="")
@@ -114,15 +132,17 @@ class Capture:
         self.report(notice=text)
 
     def on_wait(self) -> None:
+        """Raise Stopped if a stop was requested, to end a long wait of the source."""
         if self._stop.is_set():
             raise Stopped
 
     def report(self, **changes: Any) -> None:
+        """Update these fields of `progress`, and pass it to the progress callback."""
         self.progress = replace(self.progress, **changes)
         self._on_progress(self.progress)
 
     def _attempt(self, source: Source, *, until_current: bool) -> bool:
-        """Whether everything is published that was committed before. Otherwise a table must be copied again."""
+        """Run one attempt with a new publisher. Return True if it has caught up, False if a table must be copied first."""
         tables = source.tables()
         publisher = Publisher(
             self._settings,
@@ -138,7 +158,10 @@ class Capture:
 
 
 def open_source(config: Config, observer: Observer | None = None) -> Source:
-    """Imports only the driver that the URL needs. Raises ImportError, DatabaseError and CaptureError."""
+    """Connect to the database in the configuration, and return the `Source` for its kind.
+
+    Imports only the driver that the URL needs. Raises ImportError, DatabaseError and CaptureError.
+    """
     scheme, is_url, _ = config.database.partition("://")
     match scheme if is_url else "postgresql":  # libpq also takes `host=... dbname=...`
         case "postgresql" | "postgres":
@@ -160,7 +183,7 @@ def open_source(config: Config, observer: Observer | None = None) -> Source:
 
 
 class Attempt:
-    """From one start to the next failure."""
+    """One attempt of a capture: it copies tables and follows the stream until a failure, or until a new copy is needed."""
 
     def __init__(self, capture: Capture, source: Source, publisher: Target, config: Config, stop: Stop) -> None:
         self._capture, self._source, self._publisher = capture, source, publisher
@@ -169,10 +192,14 @@ class Attempt:
         self._writers: WeakKeyDictionary[Table, tuple[str, Writer]] = WeakKeyDictionary()
         self._names: set[str] = set()  # of the captured tables, also of those that only the stream still has
         self._watched_at = 0.0
-        self.position = Position(0)
+        self.position = Position(0)  # the position last committed to the cluster, or the one to start from
 
     def run(self, tables: Sequence[Listed], *, until_current: bool, is_outdated: Callable[[str], bool] = lambda _: False) -> bool:
-        """Until a failure, or until a table must be copied again: then the result is False. See `Publisher.is_outdated`."""
+        """Copy the tables that are not copied yet, and then follow the stream.
+
+        Return False if a table needs another copy, and True if `until_current` is set and the capture has caught up. For
+        `is_outdated`, see `Publisher.is_outdated`.
+        """
         self._names = {table.full_name for table in tables}
         stored = self._publisher.start()
         if len(topics_of(self._config.name, sorted(self._names), captured=stored.tables if stored else ())) < len(self._names):
@@ -187,7 +214,7 @@ class Attempt:
         return self._follow(until_current=until_current)
 
     def _watch(self) -> None:
-        """From time to time: keeps the turn, and reports how much of its log the database keeps."""
+        """Renew the turn and report the size of the retained log, at most every `WATCH_S`. Raises Stopped after a stop."""
         if self._stop.is_set():
             raise Stopped
         if time.monotonic() - self._watched_at < WATCH_S:
@@ -202,6 +229,7 @@ class Attempt:
     # The copy.
 
     def _copy(self, tables: Sequence[Listed]) -> None:
+        """Publish the rows of these tables from one snapshot. An interrupted copy continues after its last key."""
         if not tables:
             return
         self._capture.report(state="copying", tables_left=len(tables))
@@ -218,6 +246,7 @@ class Attempt:
         self._capture.report(table="", tables_left=0, table_rows=-1, table_copied=0)
 
     def _copy_table(self, snapshot: Snapshot, table: Table, rows: Rows) -> None:
+        """Publish one table's rows as read events, with intermediate commits if the table has a key."""
         origin = Origin(time.time_ns() // 1000, {}, is_copy=True)
         count, started_at = 0, time.monotonic()
         if table.full_name in self.position.stale and table.full_name not in self.position.tables and self._config.truncates:
@@ -234,7 +263,7 @@ class Attempt:
                 raise
             self._send(table, Event("r", table.key_of(row), None, row), origin, snapshot.address)
             count += 1
-            # Without a key there is no place at which a copy could continue: it is published as a whole, or not at all.
+            # Without a key, an interrupted copy could not continue. So it is published as a whole, or not at all.
             if table.key_columns and count % 100 == 0 and (count >= COPIED_MAX or time.monotonic() - started_at > COPY_COMMIT_S):
                 self._commit_copied(table, snapshot, table.key_of(row), count)
                 count, started_at = 0, time.monotonic()
@@ -245,6 +274,7 @@ class Attempt:
         self._commit_copied(table, snapshot, None, count)
 
     def _commit_copied(self, table: Table, snapshot: Snapshot, last: Key | None, count: int) -> None:
+        """Commit the rows copied up to the key `last` (None: the whole table), and report the progress."""
         self.position = self.position.with_copied(table.full_name, snapshot.lsn, last)
         self._publisher.commit(self.position)
         self._capture.on_success()
@@ -253,6 +283,7 @@ class Attempt:
         self._watch()
 
     def _send(self, table: Table, event: Event, origin: Origin, address: Address) -> None:
+        """Encode an event, and send it to the table's topic."""
         found = self._writers.get(table)
         if found is None:
             if table.full_name not in self._names:
@@ -269,6 +300,7 @@ class Attempt:
     # The stream.
 
     def _follow(self, *, until_current: bool) -> bool:
+        """Publish the stream of changes. Return False if a table needs a copy, True when `until_current` has caught up."""
         end = self._source.log_end() if until_current or self._capture.failure else None
         options = {"tombstones": self._config.tombstones, "truncates": self._config.truncates}
         streaming = Streaming(self.position, self._source.is_up_to, self._send, **options)
@@ -286,7 +318,10 @@ class Attempt:
             return not streaming.needs_copy
 
     def _read(self, stream: Stream, streaming: Streaming, *, is_hasty: bool) -> None:
-        """What comes within a second, or until nothing comes. Then it is committed."""
+        """Publish changes for about a second, or until the stream is idle, and commit them.
+
+        With `is_hasty`, the position is committed at once even if there were no changes.
+        """
         sent, started_at = streaming.changes, time.monotonic()
         while True:
             is_idle = not stream.advance(0.0 if streaming.changes > sent else POLL_S)
@@ -309,12 +344,16 @@ class Attempt:
         self._watch()
 
     def _count(self, streaming: Streaming, changes: int) -> None:
+        """Add published changes to the progress, with the age of the last one."""
         self._capture.on_success()
         behind_s = time.time() - streaming.commit_us / 1_000_000 if streaming.commit_us else 0.0
         self._capture.report(changes=self._capture.progress.changes + changes, behind_s=max(0.0, behind_s))
 
     def _commit(self, stream: Stream, streaming: Streaming) -> None:
-        """The database may forget only what is in the cluster."""
+        """Commit the stream's position to the cluster, and then confirm it to the database.
+
+        The order matters: the database may discard only what is in the cluster.
+        """
         if streaming.position != self.position:
             self._publisher.commit(streaming.position)
             self.position = streaming.position

@@ -1,4 +1,4 @@
-"""Compares the rows of a table with those that its events lead to. Both are kept in a temporary SQLite file.
+"""Compares a table's rows with those that replaying its events gives. Both are kept in a temporary SQLite file.
 
 The table is read at a time that the topic has not reached yet. So the comparison has two steps:
 
@@ -38,7 +38,7 @@ FROM suspects LEFT JOIN wanted USING (key) LEFT JOIN found USING (key)"""
 
 @dataclass(frozen=True, slots=True)
 class Entry:
-    """A record of the topic."""
+    """A decoded record of a table's topic, with the fields that the comparison needs."""
 
     op: str  # as in the event; a tombstone is a deletion
     key: Fields | None = None
@@ -50,6 +50,8 @@ class Entry:
 
 @dataclass(frozen=True, slots=True)
 class Difference:
+    """A row in which a table and its topic differ, or which could not be compared."""
+
     problem: str  # missing or extra in the topic; different; changing: it was changed again before it could be compared
     key: Fields
     columns: tuple[str, ...] = ()  # that differ
@@ -57,30 +59,35 @@ class Difference:
 
 
 class Comparison:
-    """Of one table, once: `add_row`, `apply`, `suspect`, `apply`, `differences`. Methods raise sqlite3.Error."""
+    """One comparison of a table's rows with the events of its topic.
+
+    Call `add_row`, `apply`, `suspect`, `apply` and `differences`, in this order. Methods raise sqlite3.Error.
+    """
 
     def __init__(self, fields: Iterable[str], unavailable: Fields) -> None:
-        """A field that an event lacks is null, and one that the table lacks is ignored: the table may have changed since.
+        """Create the temporary database for comparing these fields.
 
-        `unavailable` has the values that stand for "unchanged".
+        A field that an event lacks is null, and one that the table lacks is ignored: the table may have changed since.
+        `unavailable` has the placeholder values that mean "unchanged".
         """
         self._fields, self._unavailable = tuple(fields), unavailable
         self._sql = sqlite3.connect("")
         self._sql.executescript(SCHEMA)
-        self._deleted: str | None = None  # the last such row
+        self._deleted: str | None = None  # the last deleted row, from which a row with a new key takes its unchanged values
         self._has_suspects = False
 
     def close(self) -> None:
         self._sql.close()
 
     def add_row(self, key: Fields | None, row: Fields) -> None:
-        """Of the table."""
+        """Record a row that was read from the table. `key` is None if the table has no key."""
         if key is None:
             self._sql.execute(COUNT.format("wanted"), (self._text(row), 1))
         else:
             self._sql.execute(WANT, (to_json(key), self._text(row)))
 
     def apply(self, entry: Entry) -> None:
+        """Replay one event of the topic, and clear the suspect that it resolves."""
         if entry.op == "t":
             self._sql.execute("DELETE FROM found")
             self._sql.execute("DELETE FROM suspects WHERE key NOT IN (SELECT key FROM wanted)")
@@ -95,6 +102,7 @@ class Comparison:
             self._clear(key, entry)
 
     def _replace(self, key: str, entry: Entry) -> None:
+        """Store or delete the replayed row with this key. Unchanged values are taken from its previous version."""
         if entry.after is None:
             self._deleted = self._row("found", key)[0] or self._deleted
             self._sql.execute("DELETE FROM found WHERE key = ?", (key,))
@@ -106,6 +114,7 @@ class Comparison:
         self._sql.execute("INSERT OR REPLACE INTO found VALUES (?, ?, 1)", (key, self._text(row)))
 
     def _clear(self, key: str, entry: Entry) -> None:
+        """Note that an event has touched this suspect, and clear it if both sides agree now or the event is inexact."""
         if not self._has_suspects or not self._sql.execute("UPDATE suspects SET is_touched = 1 WHERE key = ?", (key,)).rowcount:
             return
         if entry.is_inexact or self._row("wanted", key) == self._row("found", key):
@@ -119,7 +128,7 @@ class Comparison:
         return to_json({name: _short(row.get(name)) for name in self._fields})
 
     def suspect(self) -> bool:
-        """Ends the first step. Whether a row differs."""
+        """Record all rows that differ now as suspects, and return whether there are any. This ends the first step."""
         self._has_suspects = self._sql.execute(SUSPECTS).rowcount > 0
         return self._has_suspects
 
@@ -136,6 +145,7 @@ class Comparison:
 
 
 def _short(value: Any) -> Any:
+    """Return the value, or its hash if it is long."""
     if value is None or isinstance(value, int | float):
         return value
     text = value if isinstance(value, str) else to_json(value)

@@ -18,7 +18,7 @@ COUNT_MAX = 100_000  # of librdkafka
 
 @dataclass(frozen=True, slots=True)
 class Config:
-    """What a capture does. Each field is a line of the file."""
+    """The settings of a capture. Each field is a setting of its TOML file."""
 
     name: str  # the first part of the topics, and what distinguishes this capture from others
     tables: tuple[str, ...]  # SCHEMA.TABLE, DATABASE.TABLE or DATABASE.COLLECTION; `*` stands for any characters
@@ -40,7 +40,7 @@ FORMATS = ("json", "json-with-schema", "avro")
 
 
 def read_config(path: Path) -> Config:
-    """Raises CaptureError, which names the line."""
+    """Read and validate a capture's TOML file. Raises CaptureError, which names the line."""
     try:
         text = read_text(path)
         return config_of(parse_toml(text, str(path)))
@@ -51,6 +51,7 @@ def read_config(path: Path) -> Config:
 
 
 def config_of(found: Mapping[str, Any]) -> Config:
+    """Validate the parsed settings of a capture, and return them as a `Config`. Raises CaptureError."""
     known = {one.name: one for one in fields(Config)}
     if unknown := sorted(found.keys() - known.keys()):
         raise CaptureError(f"there is no setting {unknown[0]!r}; allowed are {', '.join(known)}")
@@ -79,7 +80,7 @@ def config_of(found: Mapping[str, Any]) -> Config:
 
 
 def _settings(table: Mapping[str, Any], prefix: str = "") -> Iterator[tuple[str, Any]]:
-    """TOML reads `retention.ms = -1` as a table in a table, with a number."""
+    """Flatten topic settings to dotted names and texts. TOML reads `retention.ms = -1` as a nested table with a number."""
     for name, value in table.items():
         if isinstance(value, dict):
             yield from _settings(value, f"{prefix}{name}.")
@@ -108,7 +109,7 @@ def _check_type(name: str, value: object) -> None:
 
 
 def selected(patterns: Sequence[str], names: Collection[str], place: str) -> list[str]:
-    """The names that match a pattern of `tables`. Raises CaptureError if `place` has nothing for one of the patterns."""
+    """Return the table names that match a pattern. Raises CaptureError, naming `place`, if a pattern matches none."""
     for pattern in patterns:
         if not any(matches([pattern], name) for name in names):
             raise CaptureError(f"{place} has no table {pattern}")
@@ -116,5 +117,5 @@ def selected(patterns: Sequence[str], names: Collection[str], place: str) -> lis
 
 
 def matches(patterns: Sequence[str], name: str) -> bool:
-    """`*` stands for any characters."""
+    """Return whether the name matches any of the patterns, in which `*` stands for any characters."""
     return any(re.fullmatch(re.escape(pattern).replace(r"\*", ".*"), name) for pattern in patterns)

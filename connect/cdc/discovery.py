@@ -7,11 +7,14 @@ from quorumlog.connect.cdc.config import matches
 from quorumlog.connect.cdc.source import Finding, Observer
 from quorumlog.connect.cdc.streaming import Streaming
 
-REST = 20  # times as long as the last search: a server may have very many tables
+REST = 20  # searches are this many times their duration apart: a server may have very many tables
 
 
 class Discovery:
-    """A source owns it, and sets `streaming` when its stream begins."""
+    """The periodic search for new tables that match a capture's wildcard patterns.
+
+    A source owns it, and sets `streaming` when its stream begins.
+    """
 
     def __init__(self, patterns: Sequence[str], observer: Observer | None) -> None:
         self._patterns, self._observer = [pattern for pattern in patterns if "*" in pattern], observer
@@ -19,7 +22,10 @@ class Discovery:
         self.streaming: Streaming | None = None
 
     def search(self, names: Callable[[], Iterable[str]], check: Callable[[], Sequence[Finding]]) -> None:
-        """Ends the stream if there is a new table, so that the next attempt copies it, unless that attempt would be refused."""
+        """Look for a new table, and end the stream if there is one, so that the next attempt copies it.
+
+        If `check` shows that this attempt would be refused, only notify the observer.
+        """
         streaming, started_at = self.streaming, time.monotonic()
         if streaming is None or not self._patterns or started_at < self._search_at:
             return

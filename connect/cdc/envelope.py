@@ -21,7 +21,7 @@ NOT_IN_TOPICS = re.compile(r"[^A-Za-z0-9._-]")
 
 @dataclass(frozen=True, slots=True)
 class Server:
-    """What `source` says about the capture."""
+    """The description of a capture and its database, which gives events their topic and their `source` field."""
 
     name: str  # the first part of the topics
     connector: str  # Debezium's name for the kind of database
@@ -30,7 +30,7 @@ class Server:
     names: Callable[[Table], Mapping[str, str]]  # the fields of `source` that name a table
 
     def source(self, table: Table) -> dict[str, object]:
-        """What is the same for all events of the table."""
+        """Return the fields of `source` that are the same for all events of the table. The others are None."""
         empty = {field["field"]: None for field in (*SOURCE_FIELDS, *self.fields)}
         return {**empty, "version": version("quorumlog"), "connector": self.connector, "name": self.name, **self.names(table)}
 
@@ -44,12 +44,15 @@ class Server:
 
 
 def topic_of(capture: str, full_name: str) -> str:
-    """The cluster allows fewer characters than the database."""
+    """Return the name of a table's topic, with `_` for each character that topic names do not allow."""
     return NOT_IN_TOPICS.sub("_", f"{capture}.{full_name}")
 
 
 def topics_of(capture: str, full_names: Iterable[str], *, captured: Collection[str] = ()) -> list[str]:
-    """Raises CaptureError if two tables would have the same topic, unless both are `captured` already."""
+    """Return the topics of these tables.
+
+    Raises CaptureError if two tables would have the same topic, unless both are `captured` already.
+    """
     tables: dict[str, str] = {}
     for full_name in full_names:
         topic = topic_of(capture, full_name)

@@ -2,15 +2,18 @@
 
 
 class CaptureError(Exception):
-    """It needs somebody: trying again does not help. The message says what to do."""
+    """A failure that the operator must fix, because retrying does not help. The message says what to do."""
 
 
 class SnapshotError(Exception):
-    """A snapshot cannot be used any further. The rows that it has delivered are right, and the copy continues with a new one."""
+    """Raised when a snapshot cannot be used any further.
+
+    The rows that it has delivered are valid, and the copy continues with a new snapshot.
+    """
 
 
 class LostChangesError(CaptureError):
-    """The database cannot deliver some changes that are not published."""
+    """Raised when the database can no longer deliver changes that are not published yet."""
 
     def __init__(self, reason: str) -> None:
         super().__init__(f"{reason}; `quorumlog cdc delete` makes the next run copy all tables again")

@@ -15,13 +15,15 @@ Address = Mapping[str, object]  # the fields of `source` that say where in the d
 
 @dataclass(frozen=True, slots=True)
 class Column:
+    """A column of a captured table. `kind` says how its values appear in events."""
+
     name: str
     kind: Kind
     is_required: bool
 
 
 class Table:
-    """One table with one set of columns."""
+    """A captured table with one version of its columns and key."""
 
     def __init__(self, schema: str, name: str, columns: Sequence[Column], key: Sequence[str]) -> None:
         self.schema, self.name, self.full_name = schema, name, f"{schema}.{name}"
@@ -31,19 +33,20 @@ class Table:
         self.key_indexes = tuple(self.column_names.index(column) for column in key)
 
     def key_of(self, row: Row) -> Key:
-        """The primary key as the database writes it. Its columns are never null, and always in the log."""
+        """Return the row's primary key as the database writes it. Key columns are never null, and always in the log."""
         return tuple(str(row[place]) for place in self.key_indexes)
 
 
 @dataclass(frozen=True, slots=True)
 class Origin:
-    """What the events of one transaction, or of one copy, have in common."""
+    """The time and source details that all events of one transaction, or of one copy, share."""
 
     timestamp_us: int  # of the commit
     details: Mapping[str, object]  # fields of `source` that depend on the kind of database
     is_copy: bool = False
 
     def source(self) -> dict[str, object]:
+        """Return this origin as fields of an event's `source`."""
         return {
             "ts_ms": self.timestamp_us // 1000,
             "snapshot": "true" if self.is_copy else "false",
@@ -55,7 +58,7 @@ class Origin:
 
 @dataclass(frozen=True, slots=True)
 class Change:
-    """Of one row."""
+    """An insert, update or deletion of one row, as the database's log has it."""
 
     kind: str  # c, u or d
     old: Row | None
@@ -64,17 +67,18 @@ class Change:
 
 @dataclass(frozen=True, slots=True)
 class Event:
-    """A record of the topic."""
+    """A change event or tombstone for a table's topic, before it is encoded."""
 
     op: str  # c: created, u: updated, d: deleted, r: read by the copy, t: the table was emptied; empty: a tombstone
     key: Key  # empty without a primary key
     before: Row | None = None
     after: Row | None = None
     new_key: Key | None = None  # of a deletion, if the row continues to exist
-    old_key: Key | None = None
+    old_key: Key | None = None  # of a creation, if the row had another key before
 
 
 def events_of(table: Table, change: Change, *, tombstones: bool) -> Iterator[Event]:
+    """Yield the events for one changed row. A change of its key becomes a deletion and a creation."""
     old, new = change.old, change.new
     if new is None:
         assert old is not None, table.full_name

@@ -11,7 +11,7 @@ from quorumlog.connect.cdc.source import Finding
 
 @contextmanager
 def refusals(found: list[Finding], table: str, sql: str = "") -> Iterator[None]:
-    """A CaptureError in the block becomes a finding."""
+    """Catch a CaptureError in the block, and append it to `found` as a finding that refuses the table."""
     try:
         yield
     except CaptureError as error:
@@ -19,7 +19,7 @@ def refusals(found: list[Finding], table: str, sql: str = "") -> Iterator[None]:
 
 
 def name_findings(config: Config, tables: Sequence[str], columns: Mapping[str, Sequence[str]]) -> list[Finding]:
-    """Tables that would share a topic, and columns that would share a field."""
+    """Return refusals for tables that would share a topic, and for columns that would share an Avro field."""
     found: list[Finding] = []
     first: dict[str, str] = {}
     for table in tables:
@@ -37,6 +37,6 @@ def name_findings(config: Config, tables: Sequence[str], columns: Mapping[str, S
 
 
 def with_ok(tables: Sequence[str], found: Sequence[Finding]) -> list[Finding]:
-    """Also a finding for each table that has none, in the order of the names."""
+    """Return the findings sorted by table, with an `ok` finding added for each table that has none."""
     known = {one.table for one in found}
     return sorted([*found, *(Finding(table, "ok") for table in tables if table not in known)], key=lambda one: one.table)

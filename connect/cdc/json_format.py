@@ -1,6 +1,6 @@
 """Events in JSON, with or without their schema, as Kafka Connect's JSON converter writes them: bytes are base64.
 
-Texts of the database become JSON without objects of Python between them where that is possible: this is most of a capture's work.
+Where possible, the database's texts become JSON directly, without Python objects in between: this is most of a capture's work.
 """
 
 import json
@@ -19,6 +19,8 @@ from quorumlog.connect.wal.pgoutput import Row
 
 
 class JsonFormat:
+    """The `Format` that encodes events in JSON. With `has_schema`, each key and value includes its schema."""
+
     def __init__(self, *, has_schema: bool) -> None:
         self._has_schema = has_schema
 
@@ -31,7 +33,7 @@ class JsonFormat:
 
 
 class JsonWriter:
-    """For one table with one set of columns."""
+    """The `Writer` that encodes keys and values in JSON, for one table with one set of columns."""
 
     def __init__(self, server: Server, table: Table, *, has_schema: bool) -> None:
         self._columns = [_column(column.kind, is_required=column.is_required) for column in table.columns]
@@ -52,7 +54,7 @@ class JsonWriter:
         return f"{self._key_start}{self._key_text(key)}{self._end}".encode()
 
     def header(self, key: Key) -> bytes:
-        """The key without its schema."""
+        """Encode a key for a record header, without its schema."""
         return self._key_text(key).encode()
 
     def _key_text(self, key: Key) -> str:
@@ -75,7 +77,7 @@ class JsonWriter:
         return f"{self._value_start}{payload}{self._end}".encode()
 
     def _struct(self, row: Row, *, is_old: bool) -> str:
-        """The log may have only the key of an old row."""
+        """Return a row as a JSON object. An old row gets substitutes for required values, since the log may have only its key."""
         return self._row % tuple(
             [
                 convert(value) if isinstance(value, str) else unavailable if value is not None else missing if is_old else "null"
@@ -85,16 +87,18 @@ class JsonWriter:
 
 
 def _template(names: Sequence[str]) -> str:
+    """Return the `%` template of a JSON object with these field names."""
     return f"{{{','.join(f'{encode_basestring(name)}:'.replace('%', '%%') + '%s' for name in names)}}}"
 
 
 def _column(kind: Kind, *, is_required: bool) -> tuple[Callable[[str], str], str, str]:
-    """How a text becomes JSON, and what stands for a value that is not in the log, or not in this event."""
+    """Return a column's converter from text to JSON, and its JSON substitutes for a missing and an unchanged value."""
     missing, unavailable = kind.substitutes(is_required=is_required)
     return _json_of(kind), to_json(missing), to_json(unavailable)
 
 
 def _json_of(kind: Kind) -> Callable[[str], str]:
+    """Return the function that converts the database's text of such a column to JSON."""
     convert: Convert = kind.convert
     match kind.schema["type"]:
         case "int16" | "int32" | "int64" if convert is int:
@@ -123,7 +127,7 @@ ENCODER = json.JSONEncoder(ensure_ascii=False, allow_nan=False, separators=(",",
 
 
 def to_json(value: Any) -> str:
-    """Numbers that JSON lacks are texts."""
+    """Encode a value as compact JSON. Bytes become base64, and NaN and the infinities become strings."""
     try:
         return ENCODER.encode(value)
     except ValueError:
@@ -131,6 +135,7 @@ def to_json(value: Any) -> str:
 
 
 def _named_numbers(value: Any) -> Any:
+    """Return the value with NaN and the infinities replaced by their names, at any depth."""
     match value:
         case dict():
             return {name: _named_numbers(one) for name, one in value.items()}

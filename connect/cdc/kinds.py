@@ -17,19 +17,26 @@ WKB_POINT = Struct("<BIdd")  # Well-Known Binary: little-endian, a point
 
 @dataclass(frozen=True, slots=True)
 class Kind:
-    """The schema, without the name of the field, and the conversion. `bytes` become base64 in JSON."""
+    """A column type in events: its Kafka Connect schema, and the conversion from the database's text.
+
+    The schema lacks the field's name. `bytes` become base64 in JSON.
+    """
 
     schema: Mapping[str, Any]
     convert: Convert
-    unavailable: Any = None  # for a large value that an update has not changed
+    unavailable: Any = None  # the placeholder for a large value that an update has not changed
 
     def substitutes(self, *, is_required: bool) -> tuple[Any, Any]:
-        """What stands for a value of a deleted row that is not in its key, and for a large one that an update has not changed."""
+        """Return the two placeholders for values that the log lacks.
+
+        The first is for a non-key column of a deleted row, the second for a large value that an update has not changed.
+        """
         missing = _zero(self.schema) if is_required else None
         return missing, missing if self.unavailable is None else self.unavailable
 
 
 def _zero(schema: Mapping[str, Any]) -> Any:
+    """Return the zero or empty value of a schema."""
     if schema["type"] == "struct":
         return {field["field"]: None if field["optional"] else _zero(field) for field in schema["fields"]}
     if schema["type"] == "bytes" and ("name" in schema or "field" in schema):
@@ -38,25 +45,31 @@ def _zero(schema: Mapping[str, Any]) -> Any:
 
 
 def simple(field: str, kind: str, *, optional: bool = False) -> Mapping[str, Any]:
+    """Return the Kafka Connect schema of a field with a primitive type."""
     return {"type": kind, "optional": optional, "field": field}
 
 
 def plain(name: str, convert: Convert, unavailable: Any = None) -> Kind:
+    """Return the `Kind` for the primitive schema type `name`."""
     return Kind({"type": name}, convert, unavailable)
 
 
 def named(name: str, semantic: str, convert: Convert, unavailable: Any = None, **parameters: str) -> Kind:
+    """Return the `Kind` for the schema type `name` with a logical type, such as `io.debezium.time.Date`."""
     schema: dict[str, Any] = {"type": name, "name": semantic, "version": 1}
     return Kind(schema | ({"parameters": parameters} if parameters else {}), convert, unavailable)
 
 
 def integer_bytes(number: int) -> bytes:
-    """As Java's BigInteger: the shortest two's complement, big-endian."""
+    """Encode an integer as Java's BigInteger does: the shortest two's complement, big-endian."""
     return number.to_bytes((number if number >= 0 else ~number).bit_length() // 8 + 1, "big", signed=True)
 
 
 def unscaled(text: str) -> bytes | None:
-    """The digits without the point. The field's schema has the scale. NaN and Infinity have no digits."""
+    """Encode a decimal's digits, without the point, as a BigInteger.
+
+    Return None for NaN and Infinity. The field's schema has the scale.
+    """
     digits = text.replace(".", "")
     if not digits.lstrip("-").isdigit():
         return None

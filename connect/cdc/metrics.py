@@ -8,7 +8,10 @@ from quorumlog.connect.cdc.change_capture import Progress
 
 
 def serve(host: str, port: int) -> Callable[[Progress], None]:
-    """Serves the metrics until the process ends. Returns what updates them. Raises OSError."""
+    """Start the HTTP server for a capture's metrics, and return the callback that updates them.
+
+    It runs until the process ends. Raises OSError.
+    """
     registry = CollectorRegistry()
     names = {
         "active": "1 if this process captures; 0 if another one does.",

@@ -1,19 +1,21 @@
-"""Where a capture continues after a failure. It is stored in the same transaction as the events before it.
+"""The position at which a capture continues after a failure. It is stored in the same transaction as the events before it.
 
-lsn       each transaction that was committed before this address of the database's log is published
-partial   how many changes are published of the transaction after it, if that one is too large for one transaction of the cluster
-tables    how each table was copied
-token     what the database needs to continue at `lsn`, if that number is not enough: GTIDs, or a resume token
-log_id    which database the addresses belong to, if it would also accept those of another one
-catalog   what the source knew about the tables at `lsn`, in a format of its own
-stale     tables whose topics have outdated rows. If the table is in `tables`, its rows after this key are published again.
-          Otherwise its copy begins with the event that empties the table.
+An address (LSN) is a number that grows with the database's log. Each source says what it counts.
 
-An address (LSN) is a number that grows with the log. Each source says what it counts.
+A table is copied from a snapshot, which sees everything committed before some address, and nothing after. The stream of changes
+begins earlier. So the stream skips a change if the copy of its row contains it. If a crash interrupts the copy, the rest of the
+table is copied from a later snapshot. The table then has several parts, divided by primary keys.
 
-A table is copied by a query that sees everything committed before some address, and nothing after. The stream of changes begins
-earlier. So a change is left out if its row was copied later than the change was committed. If a crash interrupts the copy, the
-rest of the table is copied at a later address: the table then has several parts, divided by primary keys.
+Example: the stream begins at 100. A snapshot at 120 copies the keys up to 50, and after a crash one at 150 copies the rest. The
+parts are `Part(120, ("50",))` and `Part(150, None)`.
+
+    committed at   change of key 7   change of key 80
+    110            skipped           skipped
+    130            published         skipped
+    150 or later   published         published
+
+If the update at 130 changes the key from 7 to 80, `Streaming` publishes only the deletion of 7: the copy has row 80 already.
+When the stream reaches 150, `Position.at` removes both parts.
 """
 
 import json
@@ -28,56 +30,67 @@ IsUpTo = Callable[[Key, Key], bool]  # whether the first key is not after the se
 
 
 class PositionError(ValueError):
-    """A stored position cannot be read."""
+    """Raised when a stored position cannot be parsed."""
 
 
 @dataclass(frozen=True, slots=True)
 class Part:
-    """The rows of a table after the previous part, up to a key, as they were at `lsn`."""
+    """A key range of a table that was copied from the snapshot at `lsn`. It begins after the previous part."""
 
     lsn: int
-    last: Key | None  # None: up to the end of the table
+    last: Key | None  # its last key; None: up to the end of the table
 
 
 @dataclass(frozen=True, slots=True)
 class Position:
+    """The progress of a capture: how far the database's log is published, and how far each table is copied."""
+
+    # Each transaction that was committed before this address is published.
     lsn: int
-    partial: tuple[int, int] | None = None  # the LSN of the commit, and the number of changes
+    # If the next transaction is too large for one transaction of the cluster: its commit LSN, and its published changes.
+    partial: tuple[int, int] | None = None
+    # The parts of each table's copy, in key order. No entry: not begun. No parts: copied, and the stream has passed the copy.
     tables: Mapping[str, tuple[Part, ...]] = field(default_factory=dict)
+    # What the database needs to continue at `lsn`, if that number is not enough: GTIDs, or a resume token.
     token: str = ""
+    # Identifies the log that the addresses belong to, if the database would also accept those of another one.
     log_id: str = ""
+    # What the source knew about the tables at `lsn`, in a format of its own.
     catalog: str = ""
+    # Tables whose topics have outdated rows. If the table is in `tables`, its rows after this key are published again.
+    # Otherwise its copy begins with a truncate event.
     stale: Mapping[str, Key] = field(default_factory=dict)
 
     def is_copied(self, table: str) -> bool:
+        """Return whether the copy of the table is complete."""
         parts = self.tables.get(table)
         return parts is not None and (not parts or parts[-1].last is None)
 
     def last_key(self, table: str) -> Key | None:
-        """The last one that is copied; None if the copy begins."""
+        """Return the key after which the table's interrupted copy continues, or None if there is none."""
         parts = self.tables.get(table)
         return parts[-1].last if parts else None
 
     def with_copied(self, table: str, lsn: int, last: Key | None) -> Self:
-        """After the rows up to `last` were copied, with a query that saw what was committed before `lsn`."""
+        """Return the position after the table was copied up to the key `last` (None: its end) from the snapshot at `lsn`."""
         before = [part for part in self.tables.get(table, ()) if part.lsn != lsn]
         stale = {name: key for name, key in self.stale.items() if name != table}
         return replace(self, tables={**self.tables, table: (*before, Part(lsn, last))}, stale=stale)
 
     def to_refresh(self) -> list[str]:
-        """The tables whose rows are to be published again."""
+        """Return the stale tables whose rows must be published again while the stream runs."""
         return [name for name in self.stale if name in self.tables]
 
     def without(self, tables: Collection[str]) -> Self:
-        """These tables must be copied again, if they are captured at all."""
+        """Return the position without the copies of these tables, so that they are copied again if they are still captured."""
         return replace(self, tables={name: parts for name, parts in self.tables.items() if name not in tables})
 
     def with_stale(self, tables: Collection[str]) -> Self:
-        """All rows in the topics of these tables are outdated."""
+        """Return the position with all rows in the topics of these tables recorded as outdated."""
         return replace(self, stale={**self.stale, **dict.fromkeys(tables, ())})
 
     def at(self, lsn: int, token: str = "") -> Self:
-        """The stream has come to `lsn`. Parts that are older do not matter any more."""
+        """Return the position advanced to `lsn`. A table loses its parts once the stream has passed all of them."""
         if any(part.lsn <= lsn for parts in self.tables.values() for part in parts):
             # All parts of a table, or none: without its neighbour, a part would have another range.
             tables = {name: () if all(one.lsn <= lsn for one in parts) else parts for name, parts in self.tables.items()}
@@ -85,12 +98,12 @@ class Position:
         return replace(self, lsn=lsn, token=token, partial=None)
 
     def is_all_in_copy(self, table: str, commit_lsn: int) -> bool:
-        """Whether the copy contains everything that was committed to the table at `commit_lsn`."""
+        """Return whether every part of the table's copy contains the transaction committed at `commit_lsn`."""
         parts = self.tables.get(table, ())
         return bool(parts) and all(commit_lsn < part.lsn for part in parts)
 
     def is_in_copy(self, table: str, commit_lsn: int, key: Key, is_up_to: IsUpTo) -> bool:
-        """Whether the copy of this row contains a change that was committed at `commit_lsn`."""
+        """Return whether the copy of the row with this key contains a change committed at `commit_lsn`."""
         parts = self.tables.get(table, ())
         if all(commit_lsn >= part.lsn for part in parts):
             return False
@@ -106,7 +119,7 @@ class Position:
 
     @classmethod
     def from_json(cls, text: bytes) -> Self:
-        """Raises PositionError."""
+        """Parse a position that `to_json` has written. Raises PositionError."""
         try:
             found: Any = json.loads(text)
             tables = {

@@ -1,4 +1,4 @@
-"""Writes events and the position behind them in one transaction of the cluster.
+"""Writes events, and the position after them, in one transaction of the cluster.
 
 The topic `quorumlog-cdc-NAME` has one partition and holds the positions. Only the last one matters.
 """
@@ -27,11 +27,11 @@ REQUEST_S = 30.0
 COMMIT_S = 60.0
 POLL_S = 0.1
 ABORT_S = 10.0
-STEP_S = 5.0  # a wait for the cluster notices a stop after so long
+STEP_S = 5.0  # a wait for the cluster checks for a stop at this interval
 QUEUE_BYTES = 64 * 2**20
 BATCH_BYTES = 1_000_000
 SIZE_SETTING = "max.message.bytes"
-# If nothing continues after a crash, consumers wait for so long until the cluster aborts the last transaction.
+# If no process continues after a crash, consumers wait this long until the cluster aborts the last transaction.
 TRANSACTION_MS = 60_000
 PATIENT_TRANSACTION_MS = 900_000  # Kafka's usual transaction.max.timeout.ms
 
@@ -47,7 +47,7 @@ SETTINGS: Mapping[str, Any] = {
     "compression.type": "lz4",
 }
 TOO_LARGE = {KafkaError.MSG_SIZE_TOO_LARGE, KafkaError.RECORD_LIST_TOO_LARGE}
-REFUSALS = {  # somebody must change a topic, a permission or a record
+REFUSALS = {  # the operator must change a topic, a permission or a record
     *(*TOO_LARGE, KafkaError.INVALID_MSG, KafkaError.INVALID_MSG_SIZE, KafkaError.INVALID_RECORD, KafkaError.INVALID_TIMESTAMP),
     *(KafkaError.TOPIC_AUTHORIZATION_FAILED, KafkaError.TOPIC_EXCEPTION, KafkaError.POLICY_VIOLATION),
     *(KafkaError.CLUSTER_AUTHORIZATION_FAILED, KafkaError.TRANSACTIONAL_ID_AUTHORIZATION_FAILED),
@@ -57,7 +57,7 @@ REFUSALS = {  # somebody must change a topic, a permission or a record
 
 
 class BatchError(ClusterError):
-    """A topic has refused records together that it may accept in batches of `batch_bytes`."""
+    """Raised when a topic refuses a batch as too large. The capture retries with batches of `batch_bytes`."""
 
     def __init__(self, topic: str, batch_bytes: int) -> None:
         super().__init__(f"topic {topic} needs smaller batches; the capture continues with {batch_bytes} bytes")
@@ -65,7 +65,7 @@ class BatchError(ClusterError):
 
 
 class Publisher:
-    """A producer with a transactional id: it ends its predecessor's transaction, and excludes it from then on.
+    """The transactional producer of a capture's events and positions. It fences its predecessor and ends its transaction.
 
     Every method raises ClusterError, and CaptureError for what the cluster will never accept. After one, only `close` is
     allowed: a new publisher continues at the last stored position.
@@ -81,17 +81,17 @@ class Publisher:
         is_patient: bool = False,
         is_stopping: Callable[[], bool] = lambda: False,
     ) -> None:
-        """`settings` are librdkafka's. With `is_patient`, a transaction can take 15 minutes instead of one.
+        """Create the producer. `settings` are librdkafka's. With `is_patient`, a transaction can take 15 minutes, not one.
 
         `topics` are checked at once, so that a wrong setting is found before the database keeps anything for the capture.
         """
         self._settings, self._config, self._is_stopping = dict(settings), config, is_stopping
         self.position_topic = position_topic(config.name)
-        self._refusal: Exception | None = None
+        self._refusal: Exception | None = None  # from a delivery report: why a topic has refused a record
         self._known: set[str] = set()
         self._uncompacted: set[str] = set()  # of the topics that exist: only these accept an event without a key
-        self._is_forgotten = False
-        self._is_open = False
+        self._is_forgotten = False  # `start` has found the empty position that `forget` writes
+        self._is_open = False  # a transaction has begun
         self._admin = AdminClient(self._settings, logger=SILENT)
         self._batch_bytes = min([batch_bytes, *self._examine(topics)])
         own = {
@@ -103,7 +103,7 @@ class Publisher:
         self._producer = Producer({**SETTINGS, **own, **self._settings}, logger=SILENT)
 
     def _examine(self, topics: Collection[str]) -> list[int]:
-        """The sizes of batches that these topics accept, as far as they are known."""
+        """Return the batch sizes that these topics accept, where known. Also validate the creation of missing topics."""
         resources = [ConfigResource(ConfigResource.Type.TOPIC, topic) for topic in topics]
         limits = []
         for resource, found in (self._admin.describe_configs(resources, request_timeout=REQUEST_S) if topics else {}).items():
@@ -119,7 +119,7 @@ class Publisher:
         return [max(1, int(limit) * 19 // 20) for limit in limits if limit.isdecimal()]  # compression can add some bytes
 
     def start(self) -> Position | None:
-        """Excludes earlier processes. Returns the last position, or None if there is none."""
+        """Fence earlier processes of this capture, and return the last committed position, or None if there is none."""
         self._create(self.position_topic, 1, {"cleanup.policy": "compact"})
         self._known.add(self.position_topic)
         self._wait(self._producer.init_transactions)
@@ -129,11 +129,11 @@ class Publisher:
         return _position_of(found, self._config.name)
 
     def is_outdated(self, topic: str) -> bool:
-        """After `start`: whether the topic is left from a capture that was dropped, and can be emptied by an event."""
+        """Return whether the topic is left from a deleted capture, and a truncate event can empty it. Call `start` first."""
         return self._is_forgotten and topic in self._uncompacted
 
     def _create(self, topic: str, partitions: int, config: Mapping[str, str], *, is_trial: bool = False) -> None:
-        """Does nothing if the topic exists."""
+        """Create the topic unless it exists. With `is_trial`, only validate the request."""
         new = NewTopic(topic, partitions, self._config.replicas, config=dict(config))
         try:
             self._result(self._admin.create_topics([new], request_timeout=REQUEST_S, validate_only=is_trial)[topic])
@@ -153,14 +153,14 @@ class Publisher:
             raise ClusterError(sentence(error.args[0])) from error
 
     def _result(self, request: Any) -> Any:
-        """Of an admin request. Raises KafkaException."""
+        """Wait for the result of an admin request. Raises KafkaException, and ClusterError after a timeout."""
         try:
             return persist(lambda: request.result(STEP_S), 2 * REQUEST_S, self._may_wait)
         except TimeoutError as error:
             raise ClusterError("the cluster does not respond") from error
 
     def _wait(self, call: Callable[[float], object]) -> None:
-        """After a timeout, librdkafka's calls for transactions continue when they are called again."""
+        """Repeat a transactional call of librdkafka until it completes. After a timeout, calling it again continues it."""
         try:
             persist(lambda: call(STEP_S), COMMIT_S, self._may_wait)
         except KafkaException as error:
@@ -171,7 +171,11 @@ class Publisher:
         return is_late and not self._is_stopping()
 
     def send(self, topic: str, key: bytes | None, value: bytes | None, headers: Sequence[tuple[str, bytes]] = ()) -> None:
-        """Records without a key go to partition 0, because only one partition keeps their order."""
+        """Send a record in the current transaction.
+
+        If necessary, create the topic and begin the transaction. Records without a key go to partition 0, because only one
+        partition keeps their order.
+        """
         if topic not in self._known:
             self._create(topic, self._config.partitions, self._config.topic_settings)
             self._known.add(topic)
@@ -201,7 +205,7 @@ class Publisher:
         self._is_open = True
 
     def commit(self, position: Position) -> None:
-        """When it returns, everything that was sent is in the log, and `position` with it."""
+        """Commit all sent records atomically with `position`, and wait until they are in the log."""
         self._commit(position.to_json())
 
     def _commit(self, position: bytes) -> None:
@@ -210,24 +214,25 @@ class Publisher:
         self._is_open = False
 
     def forget(self) -> None:
-        """The next start finds no position."""
+        """Erase the stored position, so that the next start copies all tables again."""
         self._commit(b"")
 
     def close(self) -> None:
-        """What is not committed never becomes visible."""
+        """Discard the queued records and abort the open transaction, so that nothing uncommitted becomes visible."""
         self._producer.purge()
         if self._is_open:
             with suppress(KafkaException):  # its successor ends it
                 self._producer.abort_transaction(ABORT_S)
 
     def _poll(self, timeout_s: float) -> None:
-        """It raises fatal errors, for example after another process has taken over."""
+        """Process delivery reports. Raises fatal errors, for example after another process has taken over."""
         try:
             self._producer.poll(timeout_s)
         except KafkaException as error:
             raise self._refusal or _error_of(error) from error
 
     def _on_delivery(self, error: KafkaError | None, message: Message) -> None:
+        """Remember the first permanent refusal of a record, as the error to raise later."""
         if error is None or self._refusal or error.code() not in REFUSALS:
             return
         topic, size = message.topic() or "", len(message.key() or b"") + len(message.value() or b"")
@@ -241,6 +246,7 @@ class Publisher:
             self._refusal = BatchError(topic, max(1, self._batch_bytes // 4))
 
     def _problem(self, error: KafkaException) -> Exception:
+        """Return the exception to raise for a failed call. The refusal of a single record takes precedence."""
         self._poll(0)  # the reasons of single records
         return self._refusal or _error_of(error)
 
@@ -250,7 +256,7 @@ def _error_of(error: KafkaException) -> Exception:
 
 
 def last_position(settings: Mapping[str, Any], name: str) -> Position | None:
-    """Raises ClusterError."""
+    """Read the last committed position of the capture `name`, or None if it has none. Raises ClusterError."""
     return _position_of(_last_record(settings, name, must_exist=False), name)
 
 
@@ -277,5 +283,5 @@ def _last_record(settings: Mapping[str, Any], name: str, *, must_exist: bool) ->
 
 
 def position_topic(name: str) -> str:
-    """The topic of a capture's positions. Its transactional id has the same name."""
+    """Return the name of the topic with a capture's positions. Its transactional id has the same name."""
     return CAPTURE_PREFIX + name

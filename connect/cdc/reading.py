@@ -24,23 +24,23 @@ QUIET_S = 90.0  # longer than the cluster needs to abort the transaction of a ki
 SETTINGS = {"queued.max.messages.kbytes": 16 * 1024}
 Decode = Callable[[bytes, bytes | None, str], Any]  # of a key or a value, with its `schema_header` and subject; raises ValueError
 Ends = Mapping[int, int]  # by partition
-Time = tuple[int, int, int]
+Time = tuple[int, int, int]  # the sort key of an event: when it was sent (ns), when it was committed (ms), and MongoDB's `ord`
 
 
 def from_json(data: bytes, _header: bytes | None, _subject: str) -> Any:
-    """With or without a schema."""
+    """Decode a key or value in JSON, and return only its payload if it includes a schema."""
     found = json.loads(data)
     has_schema = isinstance(found, dict) and found.keys() == {"schema", "payload"} and isinstance(found["schema"], dict)
     return found["payload"] if has_schema else found
 
 
 def fields_of(row: Any) -> Fields | None:
-    """A document of MongoDB is one text."""
+    """Return the `before` or `after` of an event as fields. A MongoDB document is one text, and becomes one field."""
     return {"document": row} if isinstance(row, str) else None if row is None else dict(row)
 
 
 class TableEvents:
-    """The events in one topic. Each call of `read` continues after the previous one. Methods raise ClusterError."""
+    """A reader of the events in one table's topic. Each `read` continues after the previous one. Methods raise ClusterError."""
 
     def __init__(self, admin: Admin, topic: str, decode: Decode) -> None:
         self._admin, self._topic, self._decode = admin, topic, decode
@@ -49,10 +49,11 @@ class TableEvents:
         self.first_unreadable = ""
 
     def ends(self) -> Ends:
-        """Return the end of each partition, also behind transactions that are still open."""
+        """Return the end offset of each partition, including transactions that are still open."""
         return {partition.partition: log.end for partition, log in self._logs().items()}
 
     def has_lost_records(self) -> bool:
+        """Return whether records were deleted from the start of any partition."""
         return any(log.start for log in self._logs().values())
 
     def _logs(self) -> dict[TopicPartition, Watermarks]:
@@ -63,13 +64,18 @@ class TableEvents:
 
     @contextmanager
     def _translated(self) -> Iterator[None]:
+        """Turn an AdminError in the block into a ClusterError that names the topic."""
         try:
             yield
         except AdminError as error:
             raise ClusterError(f"topic {self._topic}: {error}") from error
 
     def read(self, ends: Ends, on_record: Callable[[], None]) -> Iterator[Entry]:
-        """TRUNCATE and new keys concern several partitions, so their events are sorted by the times of the capture."""
+        """Yield the events up to the offsets `ends`, in the order in which the capture has sent them.
+
+        TRUNCATE and changed keys concern several partitions, so the events of all partitions are sorted by the capture's
+        timestamps.
+        """
         entries = self._entries(ends, on_record)
         if len(ends) <= 1:
             yield from (entry for _, entry in entries)

@@ -1,4 +1,4 @@
-"""What a capture needs of a database. Every method raises DatabaseError, and CaptureError for what will not pass."""
+"""The interface between a capture and a database. Methods raise DatabaseError if a retry may help, otherwise CaptureError."""
 
 from collections.abc import Callable, Collection, Generator, Sequence
 from dataclasses import dataclass
@@ -27,6 +27,8 @@ class Listed:
 
 @dataclass(frozen=True, slots=True)
 class Status:
+    """The state of a capture and its stored position, as shown to the operator."""
+
     state: str  # not started, starting, copying, running, not streaming, or lost
     position: str | None  # as the database writes it
 
@@ -45,85 +47,107 @@ class Finding:
 
 
 class Observer(Protocol):
-    """Receives what a source has to say to the operator."""
+    """The receiver of a source's notices for the operator. It can also end the source's long waits."""
 
     def on_notice(self, text: str) -> None: ...
 
     def on_wait(self) -> None:
-        """Called several times a second during a long wait. Raises an exception to end the wait."""
+        """Let the observer end a long wait by raising an exception. A waiting source calls this several times a second."""
 
 
 class Snapshot(Protocol):
-    """Tables as they were at one time: everything committed before `lsn`, and nothing after."""
+    """A consistent view of the tables: everything committed before `lsn`, and nothing after."""
 
     lsn: int
     address: Address
 
     def read(self, full_name: str, after: Key | None) -> tuple[Table, Rows]:
-        """In the order of the key, if there is one, after this key. This method and the rows may raise SnapshotError."""
+        """Return a table and its rows in key order, if it has a key, beginning after the key `after`.
+
+        This method and the rows may raise SnapshotError.
+        """
 
     def close(self) -> None: ...
 
 
 class Stream(Protocol):
+    """An open stream of a database's log, which passes the changes to a `Streaming`."""
+
     def advance(self, timeout_s: float) -> bool:
-        """Passes the next message of the log to its `Streaming`. False if there is none in time."""
+        """Pass the next message of the log to the `Streaming`. Return False if none arrives in time."""
 
     def confirm(self, lsn: int) -> None:
-        """Everything before `lsn` is in the cluster."""
+        """Tell the database that everything before `lsn` is in the cluster, so that it may discard that log."""
 
     def close(self) -> None: ...
 
 
 class Source(Protocol):
-    """A connection, for one attempt of a capture. The methods are in the order of their use."""
+    """A connection to the captured database, for one attempt of a capture. The methods are in the order of their use."""
 
     server: Server
 
     def check(self) -> list[Finding]:
-        """Whether the server and each table can be captured. It changes nothing, and needs no other call before it."""
+        """Return findings on whether the server and each table can be captured.
+
+        It changes nothing, and needs no other call before it.
+        """
 
     def take_turn(self) -> bool:
-        """Whether this is the only process that captures under its name, until `close`."""
+        """Try to take the lock that admits one process per capture name, and return whether this one holds it.
+
+        `close` releases it.
+        """
 
     def tables(self) -> list[Listed]:
-        """Also checks that the settings of the server and of the tables permit a capture."""
+        """List the tables to capture, and check that the settings of the server and of the tables permit a capture."""
 
     def start(self, stored: Position | None, store: Store) -> Position:
-        """Where the capture continues, or begins. A position other than `stored` is stored first. Raises LostChangesError."""
+        """Return the position at which the capture continues or begins.
 
-    def snapshot(self) -> Snapshot: ...
+        If it differs from `stored`, it is passed to `store` first. Raises LostChangesError.
+        """
+
+    def snapshot(self) -> Snapshot:
+        """Open a consistent snapshot from which tables can be copied."""
 
     def scan(self, full_name: str, stored: Position) -> tuple[Table, Rows]:
-        """The rows as they are now, in any order, for a comparison, after `tables`. They may raise SnapshotError."""
+        """Return a table and its current rows in any order, for a comparison with its topic.
 
-    def writer(self, table: Table, encoding: Format) -> Writer: ...
+        Call `tables` first. The rows may raise SnapshotError.
+        """
+
+    def writer(self, table: Table, encoding: Format) -> Writer:
+        """Return the encoder of this table's events in the given format."""
 
     def log_end(self) -> int:
-        """An address that the stream reaches when it has delivered everything that is committed now."""
+        """Return an address that the stream reaches when it has delivered everything that is committed now."""
 
     def stream(self, streaming: Streaming) -> Stream:
-        """From the position of `streaming`."""
+        """Open the stream of changes at the position of `streaming`."""
 
     def is_up_to(self, table: Table, key: Key, last: Key) -> bool:
-        """Whether `key` is not after `last`, in the order of `Snapshot.read`."""
+        """Return whether `key` sorts before or equals `last`, in the order of `Snapshot.read`."""
 
     def keep_turn(self) -> None:
-        """To be called every few seconds. Raises DatabaseError if the turn is lost."""
+        """Keep the lock from `take_turn` alive. Call it every few seconds. Raises DatabaseError if the lock is lost."""
 
     def lag_bytes(self) -> int | None:
-        """How much of its log the database keeps for the capture; None if it keeps nothing for it."""
+        """Return how much of its log the database keeps for the capture, or None if it keeps nothing for it."""
 
     def status(self, stored: Position | None) -> Status: ...
 
     def drop(self) -> list[str]:
-        """Removes what the database has of the capture, and names it. Raises DatabaseError if the capture runs."""
+        """Remove the capture's objects from the database, and return their names. Raises DatabaseError if the capture runs."""
 
     def close(self) -> None: ...
 
 
 def still_captured(stored: Position, patterns: Sequence[str], existing: Collection[str]) -> Position:
-    """For logs that have the changes of all tables. A dropped table stays: its last changes may not be published yet."""
+    """Return the stored position without the tables that are no longer captured, which become stale.
+
+    This is for logs that have the changes of all tables. A dropped table stays: its last changes may not be published yet.
+    """
     kept = {name for name in stored.tables if name in existing or (matches(patterns, name) and stored.is_copied(name))}
     gone = stored.tables.keys() - kept  # if one of them returns, its topic has rows that were deleted meanwhile
     return stored.without(gone).with_stale(sorted(gone))

@@ -1,4 +1,7 @@
-"""From the transactions of a database's log to events: what is sent, and to which position it leads."""
+"""Turns the transactions of a database's log into events, and advances the position.
+
+Changes that a table's copy already contains are skipped. `change_capture` and `position` show examples.
+"""
 
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
@@ -7,44 +10,45 @@ from quorumlog.connect.cdc.events import Address, Change, Event, Origin, Table, 
 from quorumlog.connect.cdc.position import Key, Part, Position
 from quorumlog.connect.wal.pgoutput import UNCHANGED, Row
 
-NEVER = 2**63  # an LSN that no log reaches
+NEVER = 2**63  # an LSN that no log reaches: a part with it skips all changes of its table, until `on_commit` requests a new copy
 Send = Callable[[Table, Event, Origin, Address], None]
 Order = Callable[[Table, Key, Key], bool]  # `Source.is_up_to`
 
 
 class Streaming:
-    """One run of the stream. `position` is that of what was sent, and `changes` counts it.
+    """The state of one run of the stream, which turns changes into events and skips those that are already published.
 
     A source calls the methods `on_...`. They raise what `send` and `is_up_to` raise.
     """
 
     def __init__(self, position: Position, is_up_to: Order, send: Send, *, tombstones: bool, truncates: bool) -> None:
-        self.position = position
-        self.changes = 0
+        self.position = position  # after the last complete transaction that was sent
+        self.changes = 0  # processed in this run, including skipped and ignored ones
         self.commit_us: int | None = None  # when the last transaction was committed
         self.is_in_transaction = False
-        self.needs_copy = False  # of a table that is new, or has other rows than its log says
+        self.needs_copy = False  # a table is new, or has other rows than its log says: this run must end
         self._is_up_to, self._send, self._tombstones, self._truncates = is_up_to, send, tombstones, truncates
         self._commit_lsn = 0
         self._origin = Origin(0, {})
-        self._seen = self._skipped = 0  # changes of this transaction
+        self._seen = self._skipped = 0  # changes of this transaction: seen so far, and published before a restart
 
     def on_begin(self, commit_lsn: int, origin: Origin) -> None:
-        """Copies with a greater address than `commit_lsn` contain the transaction."""
+        """Begin a transaction of the database. Copies with an address greater than `commit_lsn` already contain it."""
         self._commit_lsn, self._origin, self._seen, self.is_in_transaction = commit_lsn, origin, 0, True
         partial = self.position.partial
         self._skipped = partial[1] if partial and partial[0] == commit_lsn else 0
 
     def needs(self, table: str) -> bool:
-        """Whether the table is captured, and its copy may lack changes of this transaction."""
+        """Return whether the table is captured, and its copy may lack changes of the current transaction."""
         return table in self.position.tables and not self.position.is_all_in_copy(table, self._commit_lsn)
 
     def _is_next(self) -> bool:
-        """Whether the change was not sent before a restart."""
+        """Count a change of this transaction, and return whether it is new: not published before a restart."""
         self._seen += 1
         return self._seen > self._skipped
 
     def on_change(self, table: Table, change: Change, address: Address) -> None:
+        """Send the events for a changed row, unless the copy contains the change or an earlier run has published it."""
         if not self._is_next():
             return
         self.changes += 1
@@ -54,11 +58,14 @@ class Streaming:
                 self._send(table, event, self._origin, address)
 
     def on_ignored(self) -> None:
-        """A change that is not published. It has its place in the transaction all the same."""
+        """Count a change that is not published, so that a partial position still matches the transaction after a restart."""
         self.changes += self._is_next()
 
     def on_refreshed(self, table: Table, rows: Sequence[Row], origin: Origin, address: Address, *, is_last: bool) -> None:
-        """Rows of a stale table, as they are at this place between two transactions."""
+        """Send rows of a stale table again, and record how far its refresh has come.
+
+        The rows must be as they are at the current position, between two transactions.
+        """
         for row in rows:
             self._send(table, Event("r", table.key_of(row), None, row), origin, address)
         self.changes += len(rows)
@@ -66,7 +73,10 @@ class Streaming:
         self.position = replace(self.position, stale=stale if is_last else {table.full_name: table.key_of(rows[-1]), **stale})
 
     def _not_copied(self, table: Table, change: Change) -> Iterator[Change]:
-        """What the copy of the table does not contain. A row with another key is deleted in one place, and created in another."""
+        """Yield what the table's copy lacks of this change: all of it, nothing, or half of it.
+
+        A changed key is a deletion and a creation, which may lie in different parts of the copy.
+        """
         old = None if change.old is None else table.key_of(change.old)
         new = None if change.new is None else table.key_of(change.new)
         if old is None or new is None or old == new:
@@ -92,7 +102,10 @@ class Streaming:
         return self.position.is_in_copy(table.full_name, self._commit_lsn, key, is_up_to)
 
     def on_truncate(self, tables: Sequence[Table], address: Address, *, is_refilled: bool = False) -> None:
-        """With `is_refilled`, the tables have got other rows, which are not in the log."""
+        """Send truncate events for tables that were emptied, unless their copies are later.
+
+        With `is_refilled`, the tables have got other rows, which are not in the log, so they are copied again.
+        """
         if self._is_next():
             for table in tables:
                 self._truncate(table, address, is_refilled=is_refilled)
@@ -109,17 +122,17 @@ class Streaming:
             self.position = replace(self.position, tables={**self.position.tables, table.full_name: (Part(NEVER, None),)})
 
     def on_commit(self, end_lsn: int, token: str = "") -> None:
-        """If `needs_copy` is true afterwards, this run of the stream must end."""
+        """End the transaction, and advance the position to `end_lsn`. If `needs_copy` is true afterwards, this run must end."""
         emptied = [name for name, parts in self.position.tables.items() if any(part.lsn == NEVER for part in parts)]
         self.needs_copy |= bool(emptied)
         self.position = (self.position.without(emptied) if emptied else self.position).at(end_lsn, token)
         self.commit_us, self.is_in_transaction = self._origin.timestamp_us, False
 
     def partial_position(self) -> Position:
-        """Within a transaction: what follows is sent after a restart."""
+        """Return a position within the current transaction, from which a restart sends only the remaining changes."""
         return replace(self.position, partial=(self._commit_lsn, max(self._seen, self._skipped)))
 
     def on_idle(self, lsn: int, token: str = "") -> None:
-        """The server has sent everything that was committed before `lsn`."""
+        """Advance the position between transactions, because the server has sent everything committed before `lsn`."""
         if not self.is_in_transaction and lsn > self.position.lsn:
             self.position = replace(self.position.at(lsn, token), partial=self.position.partial)

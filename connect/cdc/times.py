@@ -22,7 +22,7 @@ ZONE = re.compile(r"([+-])(\d\d)(?::(\d\d))?(?::(\d\d))?$")
 
 
 def days_of(text: str) -> int:
-    """Since 1970-01-01."""
+    """Convert a date's text to days since 1970-01-01."""
     if text in INFINITE_DAYS:
         return INFINITE_DAYS[text]
     try:
@@ -34,27 +34,27 @@ def days_of(text: str) -> int:
 
 
 def _days(year: int, month: int, day: int) -> int:
-    """In the proleptic Gregorian calendar, which repeats every 400 years of 146097 days."""
+    """Return the days since 1970-01-01 in the proleptic Gregorian calendar, which repeats every 400 years (146097 days)."""
     cycles, rest = divmod(year - 1, 400)
     return cycles * 146_097 + date(rest + 1, month, day).toordinal() - EPOCH_DAY
 
 
 def time_us(text: str) -> int:
-    """Microseconds since midnight, of `12:34:56.5`."""
+    """Convert a time such as `12:34:56.5` to microseconds since midnight."""
     hours, minutes, seconds = text.split(":")
     whole, _, fraction = seconds.partition(".")
     return (int(hours) * 3600 + int(minutes) * 60 + int(whole)) * SECOND_US + int(f"{fraction:0<6}")
 
 
 def timestamp_us(text: str) -> int:
-    """Microseconds since 1970, of `2020-02-29 12:34:56.5`. Not for `infinity`."""
+    """Convert a timestamp such as `2020-02-29 12:34:56.5` to microseconds since 1970. It must not be `infinity`."""
     day, _, rest = text.partition(" ")
     clock, _, era = rest.partition(" ")
     return days_of(f"{day} {era}" if era else day) * DAY_US + time_us(clock)
 
 
 def zoned_timestamp(text: str, digits: int) -> str:
-    """`2020-02-29 12:34:56.5+00` in the format of ISO 8601, with so many digits of a second."""
+    """Convert `2020-02-29 12:34:56.5+00` to ISO 8601, with `digits` fractional digits of a second."""
     if text in INFINITE_MS:
         return text
     day, clock, *era = text.split(" ")
@@ -68,7 +68,7 @@ def zoned_timestamp(text: str, digits: int) -> str:
 
 
 def zoned_time(text: str) -> str:
-    """`12:34:56.5+02` in UTC."""
+    """Convert a time with a zone to UTC: `12:34:56.5+02` becomes `10:34:56.5Z`."""
     found = ZONE.search(text)
     assert found, text
     sign, *parts = found.groups()
@@ -79,7 +79,10 @@ def zoned_time(text: str) -> str:
 
 
 def interval_us(text: str) -> int:
-    """Microseconds, with months of average length. Infinite intervals, and those beyond 64 bits, are the limits of 64 bits."""
+    """Convert an interval's text to microseconds, with months of average length.
+
+    Infinite intervals, and those beyond 64 bits, are clamped to 64 bits.
+    """
     if text in INFINITE_MS:
         return INT64_MAX if text == "infinity" else -INT64_MAX - 1
     found = INTERVAL.fullmatch(text)

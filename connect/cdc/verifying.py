@@ -1,4 +1,4 @@
-"""`quorumlog cdc verify`: whether the events of each table lead to its rows. `comparison` describes the method."""
+"""`quorumlog cdc verify`: checks that replaying each table's events gives its rows. `comparison` describes the method."""
 
 import sqlite3
 import time
@@ -26,7 +26,7 @@ from quorumlog.connect.wal.pgoutput import UNCHANGED, Row
 ROUNDS_MAX = 3  # for a table whose suspects change before they can be compared
 EXAMPLES_MAX = 10
 POLL_S = 0.3
-STILL_S = 60.0  # for so long, a running capture may make no progress
+STILL_S = 60.0  # a running capture counts as stuck after this time without progress
 RUNNING = ("starting", "copying", "running")
 ADDRESS = {"sequence": None}
 
@@ -35,7 +35,7 @@ OnProgress = Callable[[str, int], None]  # what happens, and how many rows and e
 
 @dataclass(frozen=True, slots=True)
 class Result:
-    """Of one table."""
+    """The result of comparing one table with its topic, with the number of rows for each kind of difference."""
 
     table: str
     topic: str
@@ -51,7 +51,10 @@ class Result:
 
 
 class Verifier:
-    """It only reads: the database, the topics and the registry. Methods raise CaptureError and PassingError."""
+    """Compares the captured tables with their topics.
+
+    It only reads the database, the topics and the registry. Methods raise CaptureError and PassingError.
+    """
 
     def __init__(self, config: Config, admin: Admin, source: Source, on_progress: OnProgress) -> None:
         self._config, self._admin, self._source, self._on_progress = config, admin, source, on_progress
@@ -60,7 +63,7 @@ class Verifier:
         self._done = 0
 
     def verify(self, patterns: Sequence[str] = ()) -> Iterator[Result]:
-        """All captured tables, or those of them that match."""
+        """Compare each captured table with its topic, and yield the results. `patterns` limits this to the matching tables."""
         tables = self._source.tables()
         names = [table.full_name for table in tables]
         topics_of(self._config.name, names)
@@ -110,12 +113,13 @@ class Verifier:
             return _result(name, topic, count, comparison, reader, state)
 
     def _count(self, doing: Callable[[], str]) -> None:
+        """Count one row or event, and report the progress after each thousand."""
         self._done += 1
         if self._done % 1000 == 0:
             self._on_progress(doing(), self._done)
 
     def _wait_for_capture(self, name: str) -> str:
-        """Until it has published what is committed now: `current`. Otherwise `stopped` or `stuck`."""
+        """Wait until the capture has published what is committed now. Return `current`, or else `stopped` or `stuck`."""
         position = last_position(self._settings, self._config.name)
         if self._source.status(position).state not in RUNNING:
             return "stopped"
@@ -131,7 +135,7 @@ class Verifier:
 
 
 class _Rows:
-    """Rows of the table as a consumer would decode them from events."""
+    """Converts a table's rows to the fields that a consumer would decode from their events."""
 
     def __init__(self, source: Source, table: Table, encoding: Format, decode: Decode) -> None:
         self._table, self._writer, self._decode = table, source.writer(table, encoding), decode
@@ -153,6 +157,7 @@ class _Rows:
 
 
 def _codec(config: Config) -> tuple[Format, Decode]:
+    """Return the format that encodes rows for the comparison, and the function that decodes events."""
     if config.format != "avro":
         return JsonFormat(has_schema=False), from_json
     from quorumlog.connect.cdc.avro_format import AvroFormat  # both need fastavro
@@ -163,6 +168,7 @@ def _codec(config: Config) -> tuple[Format, Decode]:
 
 
 def _result(table: str, topic: str, rows: int, comparison: Comparison, reader: TableEvents, state: str) -> Result:
+    """Summarize a comparison as a `Result`. `state` is that of the capture: `current`, `stopped` or `stuck`."""
     counts, examples = Counter[str](), list[Difference]()
     for difference in comparison.differences():
         counts[difference.problem] += difference.count

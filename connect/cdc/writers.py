@@ -10,24 +10,24 @@ from quorumlog.connect.cdc.position import Key
 
 
 class Writer(Protocol):
-    """For one table with one set of columns."""
+    """The encoder of event keys and values, for one table with one set of columns."""
 
     def key(self, key: Key) -> bytes: ...
 
     def header(self, key: Key) -> bytes:
-        """The key in a header, which has no schema."""
+        """Encode a key for a record header, which has no schema."""
 
     def value(self, event: Event, origin: Origin, address: Address) -> bytes: ...
 
 
 class Format(Protocol):
-    """Both methods raise ClusterError if a schema cannot be registered."""
+    """An encoding of events, JSON or Avro. Both methods raise ClusterError if a schema cannot be registered."""
 
     def rows(self, server: Server, table: Table) -> Writer:
-        """For the envelope of relational databases."""
+        """Return the writer for a relational table's events in Debezium's envelope."""
 
     def structs(self, subject: str, schema: Schema) -> Encode:
-        """For any other schema."""
+        """Return a function that encodes values of any Kafka Connect schema. Avro registers the schema under `subject`."""
 
 
 def format_of(config: Config) -> Format:
