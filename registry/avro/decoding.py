@@ -1,4 +1,4 @@
-"""Whether bytes are data of an Avro schema. Nothing is kept of what is read.
+"""Validation of bytes against an Avro schema. The data are only skipped: no values are built.
 
 Why no library: those in C read a list of a billion nulls from five bytes, and records within records until the stack overflows.
 Here, the time is limited by `Effort`, and the depth by Python.
@@ -21,7 +21,7 @@ SIZES = {"float": 4, "double": 8}
 
 
 class Mismatch(ValueError):
-    """`places` lead to the field, from the innermost one."""
+    """The data do not fit the schema. `places` has the names of the fields around the error, the innermost first."""
 
     def __init__(self, reason: str) -> None:
         super().__init__(reason)
@@ -33,7 +33,10 @@ class Mismatch(ValueError):
 
 
 def reader_of(schema: Type) -> Read:
-    """For data of this schema. It raises Mismatch, IndexError or RecursionError for others, and TooMuchWork."""
+    """Compile a schema into a function that skips one value and returns the position after it.
+
+    That function raises Mismatch, IndexError or RecursionError for data that do not fit, and TooMuchWork.
+    """
     return _Compiler().read(schema)
 
 
@@ -77,7 +80,7 @@ class _Compiler:
 
 
 def _is_empty(schema: Type, seen: set[int]) -> bool:
-    """Whether its data have no bytes. A record that must contain itself has no data at all."""
+    """Return whether values of this type take no bytes. A record that must contain itself has no values at all."""
     if schema.is_record:
         is_new = id(schema) not in seen
         seen.add(id(schema))
@@ -107,7 +110,7 @@ def _long(data: bytes, position: int, _effort: Effort) -> int:
 
 
 def _number(data: bytes, position: int) -> tuple[int, int]:
-    """A zigzag varint of at most 64 bits, and the position behind it."""
+    """Read a zigzag varint of at most 64 bits, and return it with the position after it."""
     value = data[position]
     position += 1
     if value > 0x7F:
@@ -126,6 +129,8 @@ def _number(data: bytes, position: int) -> tuple[int, int]:
 
 
 def _sized(size: int) -> Read:
+    """Return a reader that skips a fixed number of bytes."""
+
     def read(data: bytes, position: int, _effort: Effort) -> int:
         return _within(data, position + size)
 
@@ -154,6 +159,7 @@ def _string(data: bytes, position: int, _effort: Effort) -> int:
 
 
 def _within(data: bytes, end: int) -> int:
+    """Return the position `end`. Raises IndexError if it is beyond the data."""
     if end > len(data):
         raise IndexError(end)
     return end
@@ -195,6 +201,8 @@ def _record(fields: list[tuple[str, Read]]) -> Read:
 
 
 def _blocks(read_item: Read, *, has_keys: bool, is_empty: bool) -> Read:
+    """Return a reader for an array, or for a map if `has_keys`. `is_empty` says that the items take no bytes."""
+
     def read(data: bytes, position: int, effort: Effort) -> int:
         while True:
             effort.spend(1)

@@ -1,4 +1,4 @@
-"""What only new schemas must fulfil, because other registries can have accepted others: valid names and defaults."""
+"""Checks of names and defaults that only new Avro schemas must pass: other registries may have accepted invalid ones."""
 
 import re
 from typing import Any
@@ -16,7 +16,7 @@ JAVA_DOUBLE = re.compile(
 
 
 def check_new(schema: Type) -> None:
-    """Raises ValueError."""
+    """Check the names, the defaults and the depth of the properties in a new schema. Raises ValueError."""
     seen, left, defaults = set[int](), [schema], _Defaults()
     while left:
         found = left.pop()
@@ -36,11 +36,12 @@ def check_new(schema: Type) -> None:
 
 
 def _is_name(name: str) -> bool:
-    """Letters and digits of any script."""
+    """Return whether the text is a valid name: letters and digits of any script, and underscores, with no digit first."""
     return bool(name) and not name[0].isdecimal() and all(one.isalpha() or one.isdecimal() or one == "_" for one in name)
 
 
 def _check_field(field: Field, defaults: "_Defaults") -> None:
+    """Check that a field's default fits its type, and that no value is nested too deeply. Raises ValueError."""
     value = None if field.default is None else field.default.value
     check_depth([value, *field.properties.values()], VALUE_DEPTH_MAX + 1)
     if field.type.kind in ("float", "double") and (value != value or (isinstance(value, str) and JAVA_DOUBLE.fullmatch(value))):
@@ -54,7 +55,10 @@ def _check_field(field: Field, defaults: "_Defaults") -> None:
 
 
 class _Defaults:
-    """Checks each part of a value once for each type. With unions, the work could otherwise double at each level."""
+    """A validator of default values that checks each part of a value once for each type.
+
+    With unions, the work could otherwise double at each level.
+    """
 
     def __init__(self) -> None:
         self._known: dict[tuple[int, int], bool] = {}
@@ -69,7 +73,7 @@ class _Defaults:
         return self._known[key]
 
     def _fits(self, schema: Type, value: Any) -> bool:
-        """Whether the JSON value can be the default of such a field. Of a union, any branch will do (Avro 1.12)."""
+        """Return whether the JSON value can be a default of this type. For a union, any branch will do (Avro 1.12)."""
         match schema.kind:
             case "null":
                 return value is None

@@ -1,4 +1,4 @@
-"""From JSON to types, by the rules of Avro's specification and, where it says nothing, as Avro's Java library decides.
+"""The parser of Avro schemas. It follows Avro's specification and, where that is silent, Avro's Java library.
 
 Why no library: Avro's Python library keeps neither the order of properties nor the places of incompatibilities. Clients compare
 both with those of Confluent's registry. The tests compare the decisions of this folder with those of that library.
@@ -23,7 +23,7 @@ Names = dict[str, Type]
 
 
 def parse(text: str, referenced: Iterable[str] = ()) -> tuple[Type, frozenset[str]]:
-    """The schema, and the full names that are defined elsewhere. Raises AvroError.
+    """Parse a schema, and return it with the full names of the types that referenced schemas define. Raises AvroError.
 
     `referenced` are the texts of the schemas whose named types it may use, in order.
     """
@@ -35,7 +35,7 @@ def parse(text: str, referenced: Iterable[str] = ()) -> tuple[Type, frozenset[st
 
 
 def loads(text: str) -> Any:
-    """JSON, which can have comments. Raises ValueError and RecursionError."""
+    """Parse JSON that may contain comments. Raises ValueError and RecursionError."""
     try:
         return json.loads(text)
     except json.JSONDecodeError:
@@ -43,13 +43,13 @@ def loads(text: str) -> Any:
 
 
 def without_comments(text: str) -> str:
-    """With spaces in their place, so that lines and columns stay."""
+    """Replace the comments in a JSON text with spaces, so that lines and columns stay the same."""
     return COMMENT.sub(lambda found: found[0] if found[1] or found[2] is not None else re.sub(r".", " ", found[0]), text)
 
 
 class _Parser:
     def __init__(self, names: Names, sources: dict[str, Any]) -> None:
-        """`sources` are the definitions of `names`."""
+        """Start with the named types that are defined already. `sources` has their JSON definitions. Parsing extends both."""
         self._names = names
         self._sources = sources
         self._depth = self._characters = 0
@@ -82,6 +82,7 @@ class _Parser:
             self._depth -= 1
 
     def _named(self, text: str, namespace: str) -> Type:
+        """Return the primitive or named type that a name refers to."""
         if text in PRIMITIVES:
             return Type(text)
         self._count(len(namespace))
@@ -96,6 +97,7 @@ class _Parser:
         return self._type(*later)
 
     def _count(self, characters: int) -> None:
+        """Count characters of namespaces, and raise AvroError if their total exceeds the limit."""
         self._characters += characters
         if self._characters > NAMESPACES_MAX:
             raise AvroError(f"the namespaces of its names have more than {NAMESPACES_MAX} characters together")
@@ -112,6 +114,7 @@ class _Parser:
         return Type("union", inner=inner)
 
     def _complex(self, data: Mapping[str, Any], namespace: str) -> Type:
+        """Parse a type that is written as a JSON object."""
         kind = _text(data, "type", "a type")
         properties = {key: value for key, value in data.items() if key not in OF_TYPES}
         if kind in PRIMITIVES:
@@ -126,6 +129,7 @@ class _Parser:
         return self._named(kind, namespace)
 
     def _definition(self, kind: str, data: Mapping[str, Any], namespace: str, properties: dict[str, Any]) -> Type:
+        """Parse the definition of a record, an enum or a fixed, and register its name."""
         name = _name(_text(data, "name", f"the {kind}"), _namespace(data, namespace))
         self._count(len(name.namespace) * (1 + len(_texts(data, "aliases"))))
         if name.full in self._names:  # some programs repeat a definition instead of its name
@@ -183,7 +187,7 @@ class _Parser:
 
 
 def _definitions(data: Any, namespace: str) -> Iterator[tuple[str, tuple[Any, str]]]:
-    """By their full names, each with the namespace around it."""
+    """Yield the full name of each named type in the JSON, with its definition and the enclosing namespace."""
     if isinstance(data, list):
         for branch in data:
             yield from _definitions(branch, namespace)
@@ -202,7 +206,7 @@ def _namespace(data: Mapping[str, Any], outer: str) -> str:
 
 
 def _name(text: str, namespace: str) -> Name:
-    """A name with dots is full: its own namespace counts."""
+    """Return the name that `text` means within a namespace. A name with dots has its own namespace."""
     space, dot, simple = text.rpartition(".")
     return Name(simple, space if dot else namespace)
 
@@ -217,6 +221,7 @@ def _symbols(data: Mapping[str, Any], name: Name) -> tuple[str, ...]:
 
 
 def _text(data: Mapping[str, Any], key: str, of: str) -> str:
+    """Return the string under `key`, or raise AvroError. `of` names the object in the message."""
     value = data.get(key)
     if not isinstance(value, str):
         raise AvroError(f"{of} has no {key}" if value is None else f"the {key} of {of} is no text: {_shown(value)}")
@@ -231,6 +236,7 @@ def _texts(data: Mapping[str, Any], key: str) -> list[str]:
 
 
 def _undocumented(value: Any) -> Any:
+    """Return a copy of a JSON value without the keys `doc`, at any depth."""
     if isinstance(value, dict):
         return {key: _undocumented(held) for key, held in value.items() if key != "doc"}
     return [_undocumented(item) for item in value] if isinstance(value, list) else value

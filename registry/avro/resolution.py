@@ -1,6 +1,16 @@
-"""Whether data that was written with one schema can be read with another: Avro's rules of schema resolution.
+"""Avro's schema resolution: whether data that was written with one schema, the writer, can be read with another, the reader.
 
-An incompatibility names its place in the reader's schema, as a JSON pointer.
+Both schemas are walked together. Fields are matched by name or alias, and a field that only the writer has is skipped. Example:
+
+    writer: record Order       reader: record Order       result
+    id    int                  id    long                 readable: int is promoted to long
+    note  ["null", "string"]   note  string               TYPE_MISMATCH at /fields/1/type/0: the writer may have written null
+    shop  string                                          skipped
+                               paid  boolean = false      readable: the default is used
+                               total double               READER_FIELD_MISSING_DEFAULT_VALUE at /fields/3
+
+An incompatibility has its path in the reader's schema, as a JSON pointer. The index of a union's branch is that of the writer.
+The rules are in the section "Schema Resolution" of Avro's specification.
 """
 
 from collections import defaultdict
@@ -13,7 +23,7 @@ from .types import AvroError, Field, Name, Type
 FieldPath = tuple[str, ...]
 STEPS_MAX = 400_000  # about twice as many as the largest schema needs with itself
 
-# Reader, and the writers of other types that it understands, too.
+# For a reader's type: the other types of a writer that it can read.
 PROMOTIONS = {
     "long": ("int",),
     "float": ("int", "long"),
@@ -24,7 +34,7 @@ PROMOTIONS = {
 
 
 def incompatibilities(reader: Type, writer: Type) -> list[Incompatibility]:
-    """What prevents the reader from reading some data; empty if nothing does. Raises AvroError."""
+    """Return the reasons why the reader cannot read some data of the writer; empty if there are none. Raises AvroError."""
     try:
         return _Resolution().compare(reader, writer, ())
     except TooMuchWork:
@@ -32,7 +42,10 @@ def incompatibilities(reader: Type, writer: Type) -> list[Incompatibility]:
 
 
 class _Branches:
-    """Those of a reader's union. A named type can be read only by one with its simple name, or with its name as an alias."""
+    """The branches of a reader's union, indexed by name.
+
+    A named type can be read only by a branch that has its simple name, or its full name as an alias.
+    """
 
     def __init__(self, union: Type) -> None:
         self._by_name = defaultdict[Name | str | None, list[Type]](list)
@@ -41,21 +54,29 @@ class _Branches:
                 self._by_name[name].append(branch)
 
     def candidates(self, writer: Type) -> Iterator[Type]:
+        """Return the branches that might read the writer's type."""
         return chain.from_iterable(self._by_name.get(name, ()) for name in _keys(writer))
 
 
 def _keys(schema: Type) -> tuple[Name | str | None, ...]:
+    """Return the keys of a type in `_Branches`: its full and its simple name, or None if it has no name."""
     return (None,) if schema.name is None else (schema.name, schema.name.simple)
 
 
 class _Resolution:
+    """One comparison of two Avro schemas, with its work limit and its cached results."""
+
     def __init__(self) -> None:
         self._known: dict[tuple[int, int], list[Incompatibility]] = {}
         self._branches: dict[Type, _Branches] = {}
         self._effort = Effort(STEPS_MAX)
 
     def compare(self, reader: Type, writer: Type, place: FieldPath) -> list[Incompatibility]:
-        """Each pair of types is compared once. A pair that contains itself adds nothing to its own incompatibilities."""
+        """Return the reasons why the reader's type cannot read the writer's.
+
+        `place` is their path in the schema. Each pair of types is compared once. A pair that contains itself adds nothing to its
+        own incompatibilities.
+        """
         pair = id(reader), id(writer)
         self._effort.spend(1)
         if pair not in self._known:
@@ -65,6 +86,7 @@ class _Resolution:
         return self._known[pair]
 
     def _differences(self, reader: Type, writer: Type, place: FieldPath) -> Iterator[Incompatibility]:
+        """Yield the incompatibilities of two types, resolving unions and promotions."""
         if _kind(reader) == _kind(writer):
             yield from self._same_kind(reader, writer, place)
         elif writer.kind == "union":
@@ -84,6 +106,7 @@ class _Resolution:
             )  # fmt: skip
 
     def _same_kind(self, reader: Type, writer: Type, place: FieldPath) -> Iterator[Incompatibility]:
+        """Yield the incompatibilities of two types of the same kind, such as two records."""
         match _kind(reader):
             case "array":
                 yield from self.compare(reader.inner[0], writer.inner[0], (*place, "items"))
@@ -111,6 +134,7 @@ class _Resolution:
                     )  # fmt: skip
 
     def _field(self, field: Field, written: Mapping[str, Field], place: FieldPath) -> Iterator[Incompatibility]:
+        """Yield the reasons why a field of the reader cannot be filled from the writer's fields or from its default."""
         self._effort.spend(len(field.aliases))
         found = [written[name] for name in dict.fromkeys((field.name, *field.aliases)) if name in written]
         if len(found) > 1:  # Avro's library refuses to compare them
@@ -132,7 +156,7 @@ def _kind(schema: Type) -> str:
 
 
 def _name_mismatch(reader: Type, writer: Type, place: FieldPath) -> Iterator[Incompatibility]:
-    """Namespaces do not matter, except those of aliases."""
+    """Yield an incompatibility unless the simple names are equal, or the writer's full name is an alias of the reader."""
     assert reader.name is not None, reader.kind
     assert writer.name is not None, writer.kind
     if reader.name.simple != writer.name.simple and writer.name not in reader.aliases:
@@ -141,6 +165,7 @@ def _name_mismatch(reader: Type, writer: Type, place: FieldPath) -> Iterator[Inc
 
 
 def _missing_symbols(reader: Type, writer: Type, place: FieldPath) -> Iterator[Incompatibility]:
+    """Yield an incompatibility if the reader's enum lacks symbols of the writer and has no default."""
     known = frozenset(reader.symbols)
     missing = [symbol for symbol in writer.symbols if symbol not in known]
     if missing and reader.default is None:
@@ -151,6 +176,7 @@ def _missing_symbols(reader: Type, writer: Type, place: FieldPath) -> Iterator[I
 
 
 def _lacking(writer: Type, place: FieldPath) -> Incompatibility:
+    """Return the incompatibility for a writer's type that no branch of the reader's union can read."""
     return _incompatible(
         "MISSING_UNION_BRANCH", place, "The {reader} schema is missing a type inside a union field at path '{place}' in the "
         "{writer} schema", f"reader union lacking writer type: {_kind(writer).upper()}",

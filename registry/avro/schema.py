@@ -1,4 +1,4 @@
-"""Avro for the registry."""
+"""The registry's `Parsed` interface, implemented for Avro."""
 
 from collections.abc import Iterable, Sequence
 from functools import cached_property
@@ -14,14 +14,16 @@ from .writing import normal, written
 
 
 class AvroSchema:
+    """A parsed and valid Avro schema. `Parsed` describes its methods."""
+
     def __init__(self, text: str, referenced: Iterable[Named]) -> None:
-        """Raises AvroError."""
+        """Parse the text, which may use the named types of the referenced schemas. Raises AvroError."""
         self._source = text, [other for _, other in referenced]
         self._type, self._elsewhere = parse(*self._source)
 
     @staticmethod
     def is_larger(_text: str, _bytes_max: int) -> bool:
-        """The check after parsing is early enough."""
+        """Return False: for Avro, the size check after parsing is early enough."""
         return False
 
     @cached_property
@@ -30,13 +32,13 @@ class AvroSchema:
 
     @cached_property
     def normal(self) -> str:
-        """Confluent's registry reads the normal text once more, and stores what it writes then."""
+        """The normalized text. It is parsed and written once more, because Confluent's registry stores it that way."""
         text, others = normal(self._type, self._elsewhere), self._source[1]
         return written(parse(text, others)[0], self._elsewhere)
 
     @cached_property
     def meaning(self) -> str:
-        """With the definitions of types of other schemas: a client may send them together."""
+        """The normalized text, including the types of referenced schemas: a client may send them all in one text."""
         return normal(self._type)
 
     def former_texts(self) -> list[str]:
@@ -44,14 +46,14 @@ class AvroSchema:
         return [] if text == normal(self._type, self._elsewhere) else [self.text, text]
 
     def shown(self, format_name: str) -> str:
-        """`resolved` includes the types of other schemas."""
+        """Return the canonical text. The format `resolved` includes the types of referenced schemas."""
         return written(self._type) if format_name == "resolved" else self.text
 
     def check_new(self) -> None:
         check_new(self._type)
 
     def check_strictly(self) -> None:
-        """There is nothing else."""
+        """Do nothing: `validateFields` adds no checks for Avro."""
 
     def tags(self) -> list[Tagged]:
         return tagged_places(self._type)

@@ -7,6 +7,7 @@ from .types import AvroError, Field, Type
 
 
 def tagged_places(schema: Type) -> list[Tagged]:
+    """Return the records and fields of the schema that have tags, each with its tags."""
     found = []
     for record in _records(schema):
         if tags := tags_of(record.properties):
@@ -18,7 +19,10 @@ def tagged_places(schema: Type) -> list[Tagged]:
 
 
 def change_tags(schema: Type, elsewhere: frozenset[str], added: Tags, removed: Tags) -> None:
-    """In place. Types of other schemas keep theirs. Raises AvroError for a place that does not exist."""
+    """Add and remove tags by modifying the schema.
+
+    Types named in `elsewhere` belong to other schemas, and are not changed. Raises AvroError for a path that does not exist.
+    """
     for place in dict.fromkeys((*added, *removed)):
         found = next((_at(record, place) for record in _records(schema, elsewhere) if _at(record, place) is not None), None)
         if found is None:
@@ -29,7 +33,10 @@ def change_tags(schema: Type, elsewhere: frozenset[str], added: Tags, removed: T
 
 
 def _at(record: Type, place: TagTarget) -> Type | Field | None:
-    """A path without a namespace means a record of any namespace."""
+    """Return the record, or its field, if the tag target names it; otherwise None.
+
+    A path without a namespace matches a record of any namespace.
+    """
     path, _, name = place.path.rpartition(".") if place.kind == FIELD else (place.path, "", "")
     if record.name is None or path not in (record.name.full, record.name.simple):
         return None
@@ -37,7 +44,7 @@ def _at(record: Type, place: TagTarget) -> Type | Field | None:
 
 
 def _records(schema: Type, elsewhere: frozenset[str] = frozenset()) -> Iterator[Type]:
-    """Each once, the outer ones first."""
+    """Yield each record of the schema once, the outer ones first. Types named in `elsewhere` are skipped."""
     seen, left = set[int](), [schema]
     while left:
         found = left.pop()

@@ -15,7 +15,7 @@ class AvroError(ValueError):
 
 
 class Name(Value, frozen=True):
-    """Of a record, an enum or a fixed. `namespace` is empty if it has none."""
+    """The name of a record, an enum or a fixed. `namespace` is empty if it has none."""
 
     simple: str
     namespace: str = ""
@@ -44,7 +44,10 @@ class Field:
 
 @dataclass(slots=True, eq=False)
 class Type:
-    """`kind` says which of the attributes matter. Types are compared by identity: they can contain themselves."""
+    """An Avro type of any kind.
+
+    `kind` says which attributes matter. Types are compared by identity, because they can contain themselves.
+    """
 
     kind: str  # one of PRIMITIVES and NAMED, or array, map, union
     name: Name | None = None

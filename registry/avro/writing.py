@@ -1,4 +1,4 @@
-"""From types to JSON: the texts by which schemas are compared, stored and returned.
+"""Avro types as JSON: the texts by which schemas are compared, stored and returned.
 
     written   keeps everything; properties have the order in which Avro's Java library writes them
     normal    is the same for schemas that differ only in the order of properties, or in how they write names
@@ -19,29 +19,32 @@ WORD = re.compile(r'"(?:[^"\\]|\\.)*+"|Infinity|NaN')  # or a string, which has 
 
 
 def written(schema: Type, elsewhere: Iterable[str] = ()) -> str:
-    """The canonical text. It does not define the types whose full names are `elsewhere`."""
+    """Return the canonical text of a schema. Types whose full names are in `elsewhere` are named, but not defined."""
     return _text(_Writer(set(elsewhere)).type(schema, ""))
 
 
 def normal(schema: Type, elsewhere: Iterable[str] = (), *, is_exact: bool = True) -> str:
-    """The normal text. It does not define the types whose full names are `elsewhere`.
+    """Return the normalized text of a schema. Types whose full names are in `elsewhere` are named, but not defined.
 
-    Unless it is exact, a type without a namespace gets that of the type around it.
+    Unless `is_exact`, a type without a namespace gets that of the enclosing type.
     """
     return _text(_NormalWriter(set(elsewhere), is_exact=is_exact).type(schema, ""))
 
 
 def _text(value: Any) -> str:
+    """Serialize a value as compact JSON, with infinity and NaN as Avro's Java library reads them."""
     text = json.dumps(value, separators=(",", ":"), ensure_ascii=False)
     return WORD.sub(lambda found: WORDS.get(found[0], found[0]), text) if any(word in text for word in WORDS) else text
 
 
 def _full_name(name: Name, namespace: str, defined: set[str]) -> str:
-    """A name without a namespace begins with a dot if it would mean another type."""
+    """Return the full name for a reference. A name without a namespace gets a leading dot if it would mean another type."""
     return f".{name.simple}" if not name.namespace and f"{namespace}.{name.simple}" in defined else name.full
 
 
 class _Writer:
+    """The converter of types into the JSON values of the canonical text. It defines each named type once."""
+
     def __init__(self, defined: set[str]) -> None:
         self._defined = defined
 
@@ -94,6 +97,8 @@ class _Writer:
 
 
 class _NormalWriter:
+    """The converter of types into the JSON values of the normalized text. It defines each named type once."""
+
     def __init__(self, defined: set[str], *, is_exact: bool) -> None:
         self._defined, self._is_exact = defined, is_exact
 
@@ -141,7 +146,7 @@ class _NormalWriter:
 
 
 def _ordered(properties: Mapping[str, Any]) -> dict[str, Any]:
-    """Those of logical types first, then the others by name."""
+    """Return the properties in normal order: those of logical types first, then the others by name."""
     names = [name for name in LOGICAL if name in properties]
     return {name: _sorted(properties[name]) for name in [*names, *sorted(set(properties) - set(names))]}
 

@@ -1,11 +1,24 @@
-"""Whether a schema, the reader, accepts every document that another one, the writer, accepts.
+"""Compatibility of JSON Schemas: whether one schema, the reader, accepts every document that another, the writer, accepts.
 
-A schema demands several things at once: its own keywords, those of each branch of `allOf`, one branch each of `anyOf` and
-`oneOf`, and its `not` and `if`. The reader accepts all documents of the writer if each of its demands follows from one demand of
-the writer. So incompatible schemas are never called compatible, but for `format`. Some compatible ones are refused.
+A schema is split into demands, all of which a document must meet: its own keywords, those of each branch of `allOf`, one branch
+each of `anyOf` and `oneOf`, and its `not` and `if`. The reader accepts all documents of the writer if each of its demands follows
+from one demand of the writer. The test is conservative: it refuses some compatible schemas, but it never accepts incompatible
+ones, except that it ignores `format`.
 
 A lenient comparison makes Confluent's exceptions: a document may fit several branches of `oneOf`, and may lack a required
 property that has a default or no schema. Which properties a schema accepts does not matter.
+
+Example:
+
+    writer   {"type": "string", "maxLength": 10}
+    reader   {"maxLength": 5, "anyOf": [{"type": "null"}, {"type": "string"}]}
+
+The writer has one demand, its own keywords. The reader has two:
+
+    maxLength   `_keywords` finds that the writer allows longer strings: MAX_LENGTH_DECREASED at #/maxLength
+    anyOf       `_branches` finds that the second branch accepts all documents of the writer
+
+The first demand is not met, so the schemas are incompatible. With `"maxLength": 20` in the reader, they are compatible.
 """
 
 from collections.abc import Iterator
@@ -40,14 +53,17 @@ class TooComplex(ValueError):
 
 
 class Demand(Value, frozen=True):
-    """One of the things that a schema demands. `kind` is a key of APART, or empty for all other keywords."""
+    """One constraint of a schema: its `anyOf`, `oneOf`, `not` or `if`, or all its other keywords together.
+
+    `kind` is a key of APART, or empty for the other keywords.
+    """
 
     kind: str
     shape: Shape
 
 
 def incompatibilities(reader: Shape, writer: Shape, *, is_lenient: bool) -> list[Incompatibility]:
-    """Empty if the reader accepts all documents of the writer. Raises TooComplex."""
+    """Return the reasons why the reader rejects some documents of the writer; empty if there are none. Raises TooComplex."""
     try:
         return _Comparison(is_lenient=is_lenient).compare(reader, writer, "#/")
     except TooMuchWork:
@@ -55,6 +71,8 @@ def incompatibilities(reader: Shape, writer: Shape, *, is_lenient: bool) -> list
 
 
 class _Comparison:
+    """One compatibility check of two schemas, with its work limit and its cached results."""
+
     def __init__(self, *, is_lenient: bool) -> None:
         self._is_lenient = is_lenient
         self._effort = Effort(STEPS_MAX * UNITS_A_STEP)
@@ -65,9 +83,10 @@ class _Comparison:
         self._refused: dict[Pair, tuple[str, list[Incompatibility]]] = {}
 
     def compare(self, reader: Shape, writer: Shape, place: str) -> list[Incompatibility]:
-        """A schema can contain itself, so a pair counts as accepted during its comparison.
+        """Return the reasons why the reader rejects some documents of the writer. `place` is their path in the schema.
 
-        If it is then refused, the pairs that were accepted meanwhile are forgotten: they may have relied on it.
+        A schema can contain itself, so a pair counts as accepted during its comparison. If it is then refused, the pairs that
+        were accepted meanwhile are forgotten: they may have relied on it.
         """
         self._effort.spend(1)
         pair = reader, writer = direct(reader), direct(writer)
@@ -89,7 +108,10 @@ class _Comparison:
         return found
 
     def _unmet(self, reader: Shape, writer: Shape, place: str) -> list[Incompatibility]:
-        """For each demand of the reader that follows from none of the writer's: why not from the most similar one."""
+        """Return the reasons for each demand of the reader that follows from no demand of the writer.
+
+        The reasons are those from the writer's most similar demand.
+        """
         found, given = list[Incompatibility](), self._demands_of(writer, is_reader=False)
         for index, demand in enumerate(self._demands_of(reader, is_reader=True)):
             first = list[Incompatibility]()
@@ -104,7 +126,7 @@ class _Comparison:
         return found
 
     def _missing(self, demand: Demand, given: Demand, writer: Shape, place: str) -> list[Incompatibility]:
-        """Why the reader's demand does not follow from this one of the writer."""
+        """Return why the reader's `demand` does not follow from the writer's demand `given`; empty if it does."""
         if demand.kind == given.kind and self._equality.holds(demand.shape, given.shape):
             return []
         if demand.kind in SUMS and given.kind in ("", *SUMS):
@@ -130,7 +152,11 @@ class _Comparison:
         return list(islice(self._keywords(demand.shape, given.shape, place), REASONS_MAX))
 
     def _branches(self, demand: Demand, given: Demand, writer: Shape, place: str) -> list[Incompatibility]:
-        """Each branch of the writer needs one of the reader that accepts it. For `oneOf`, no other one may accept any of it."""
+        """Return why the reader's `anyOf` or `oneOf` does not follow from the writer's demand `given`.
+
+        Each branch of the writer needs a branch of the reader that accepts it. For `oneOf`, no second branch may accept any of
+        its documents.
+        """
         accepted, shift = demand.shape.all(demand.kind), 0
         olds = given.shape.all(given.kind) if given.kind else [given.shape]
         places: dict[tuple[int, Shape], int] = {}
@@ -164,7 +190,10 @@ class _Comparison:
         return []
 
     def _accepting(self, branches: list[Shape], old: Shape, guess: int, place: str) -> int | None:
-        """The index of a branch that accepts the old one. An equal one is found much faster, and most likely at `guess`."""
+        """Return the index of a branch that accepts the writer's branch, or None.
+
+        Equal branches are tried first, starting at `guess`, because equality is much faster to check.
+        """
         if 0 <= guess < len(branches) and self._equality.holds(branches[guess], old):
             return guess
         self._effort.spend(len(branches) // 4)
@@ -179,7 +208,10 @@ class _Comparison:
         return None
 
     def _condition(self, reader: Shape, given: Demand, writer: Shape, place: str) -> list[Incompatibility]:
-        """With the same condition, `then` and `else` are compared. Otherwise the writer must fit those that can apply."""
+        """Return why the reader's `if`, `then` and `else` reject some documents of the writer.
+
+        If both have the same condition, their `then` and `else` are compared. Otherwise the writer must fit those that can apply.
+        """
         is_same = given.kind == "if" and self._equality.holds(reader.one("if"), given.shape.one("if"))
         for key in ("then", "else"):
             found = self.compare(reader.one(key), given.shape.one(key), below(place, key)) if is_same else None
@@ -192,6 +224,7 @@ class _Comparison:
         return []
 
     def _keywords(self, reader: Shape, writer: Shape, place: str) -> Iterator[Incompatibility]:
+        """Yield the incompatibilities in types, values, properties and items: all keywords that do not combine schemas."""
         self._effort.spend(len(writer.values.get("enum", ())) + sum(len(one.named("properties")) for one in (reader, writer)))
         if changed := list(type_changes(reader, writer, place)):
             yield from changed
@@ -207,10 +240,14 @@ class _Comparison:
             yield from array_changes(self.compare, reader, writer, place)
 
     def _apart(self, *shapes: Shape) -> bool:
+        """Return whether it can be shown that no document fits all the shapes."""
         return exclude_each_other(shapes, self._effort)
 
     def _demands_of(self, shape: Shape, *, is_reader: bool) -> list[Demand]:
-        """At least one. The same objects each time, because pairs are known by their identity."""
+        """Split a shape and the branches of its `allOf` into demands, at least one.
+
+        The result is cached, because pairs of shapes are recognized by their identity.
+        """
         if (shape, is_reader) not in self._demands:
             parts = conjuncts(shape)
             self._effort.spend(5 * len(parts))
@@ -223,7 +260,10 @@ class _Comparison:
         return self._demands[shape, is_reader]
 
     def _together(self, parts: list[Shape]) -> Shape:
-        """One of the parts, with what the others say about types and named properties. It accepts at least what they all do."""
+        """Merge the parts of an `allOf` into one shape that accepts at least the documents that fit all of them.
+
+        The result is one of the parts, with what the others say about types and named properties.
+        """
         base = max(parts, key=lambda part: "additionalProperties" in part.inner)
         values = base.values | {"type": TYPES.intersection(*map(types_of, parts))}
         values["required"] = frozenset[str]().union(*(part.values.get("required", ()) for part in parts))
@@ -236,7 +276,7 @@ class _Comparison:
 
 
 def _demands(shape: Shape, *, is_reader: bool) -> Iterator[Demand]:
-    """Without those of its `allOf`."""
+    """Yield the demands of the shape itself, without those of its `allOf`."""
     inner = evaluated(shape, is_reader=is_reader)
     own = Shape(shape.values, {key: held for key, held in inner.items() if key not in COMBINING})
     if not own.accepts_all:

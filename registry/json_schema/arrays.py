@@ -1,4 +1,4 @@
-"""Items of arrays: the first ones can have schemas of their own, and the others share one."""
+"""Compatibility of arrays in JSON Schemas. The first items can have schemas of their own, and the others share one."""
 
 from collections.abc import Iterator
 
@@ -10,6 +10,7 @@ from .values import count_changes
 
 
 def array_changes(compare: Compare, reader: Shape, writer: Shape, place: str) -> Iterator[Incompatibility]:
+    """Yield the reasons why the reader rejects some arrays that the writer accepts."""
     accepted, given = reader.named("prefixItems"), writer.named("prefixItems")
     other, given_other = reader.one("items"), writer.one("items")
     for index in range(max(len(accepted), len(given))):
@@ -27,6 +28,7 @@ def array_changes(compare: Compare, reader: Shape, writer: Shape, place: str) ->
 
 
 def _additional_changes(compare: Compare, reader: Shape, writer: Shape, place: str) -> list[Incompatibility]:
+    """Compare the two schemas for the items after those that have schemas of their own."""
     where = below(place, "additionalItems")
     found = compare(reader, writer, where)
     if not found or not (reader.accepts_nothing or writer.accepts_all):
@@ -36,6 +38,7 @@ def _additional_changes(compare: Compare, reader: Shape, writer: Shape, place: s
 
 
 def _contains_changes(compare: Compare, reader: Shape, writer: Shape, place: str) -> Iterator[Incompatibility]:
+    """Yield the incompatibilities in `contains`, `minContains` and `maxContains`."""
     where = below(place, "contains")
     if "contains" not in writer.inner:
         yield different("CONTAINS_ADDED", where, "it needs a certain item")

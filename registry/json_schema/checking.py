@@ -1,4 +1,4 @@
-"""Whether a document is one of a JSON Schema.
+"""Validation of a document against a JSON Schema.
 
 A schema becomes a function that returns why a document does not fit: `/total is no number`. Each keyword, or group of keywords,
 adds one check to it.
@@ -25,11 +25,16 @@ UNCHECKED = ("unevaluatedItems", "unevaluatedProperties", "$dynamicRef", "$recur
 
 
 def check_of(schema: Node) -> Check:
-    """It raises TooMuchWork, and RecursionError for documents that are too deep."""
+    """Compile a schema into a function that returns why a document does not fit it, or None.
+
+    That function raises TooMuchWork, and RecursionError for documents that are too deep.
+    """
     return _Compiler(schema).run(schema)
 
 
 class _Compiler:
+    """The compiler of one schema and its subschemas into checks."""
+
     def __init__(self, schema: Node) -> None:
         self._made: dict[int, Check] = {}  # by the schema's identity: it can contain itself
         self._left: list[tuple[Node, list[Check]]] = []
@@ -37,7 +42,10 @@ class _Compiler:
         self._is_partial = _has_unchecked([one.value for one in schema.documents.resources.values() if one.value is one.document])
 
     def run(self, root: Node) -> Check:
-        """Without recursion: a chain of references can be long."""
+        """Compile the root and all schemas that it uses.
+
+        A work list replaces recursion, because a chain of references can be long.
+        """
         found = self.check(root)
         while self._left:
             schema, checks = self._left.pop()
@@ -45,6 +53,7 @@ class _Compiler:
         return found
 
     def check(self, schema: Node) -> Check:
+        """Return the check for a schema. The check of a new schema is empty until `run` compiles its keywords."""
         if schema.accepts_all:
             return _anything
         if schema.accepts_nothing:
@@ -56,6 +65,7 @@ class _Compiler:
         return self._made[id(schema.value)]
 
     def _parts(self, schema: Node) -> Sequence[Check | None]:
+        """Compile one check for each keyword or group of keywords; None for those that the schema lacks."""
         if not isinstance(schema.value, dict):
             return ()
         is_named = any(draft_of(one, EVERY_DRAFT) != EVERY_DRAFT for one in (schema.resource.value, schema.resource.document))
@@ -81,6 +91,7 @@ class _Compiler:
         )
 
     def _referred(self, schema: Node) -> Check:
+        """Return the check of the target of `$ref`. A missing or circular target accepts everything."""
         target = schema.follow(schema.value["$ref"])
         if target is None or self._is_circular(target):
             self._is_partial = True
@@ -88,7 +99,7 @@ class _Compiler:
         return self.check(target)
 
     def _is_circular(self, schema: Node | None) -> bool:
-        """Whether its references lead only to each other."""
+        """Return whether the chain of `$ref` that starts at the schema ends in a cycle."""
         seen, found = set[int](), False
         while schema is not None and isinstance(schema.get("$ref"), str):
             if id(schema.value) in seen or id(schema.value) in self._is_endless:
@@ -100,6 +111,7 @@ class _Compiler:
         return found
 
     def _condition(self, schema: Node) -> Check:
+        """Compile `if`, `then` and `else` into one check."""
         condition, then, other = (self.check(schema.at(schema.get(key, True))) for key in ("if", "then", "else"))
 
         def check(value: Any, effort: Effort) -> str | None:
@@ -128,6 +140,7 @@ class _Compiler:
 
 
 def _has_unchecked(documents: list[Any]) -> bool:
+    """Return whether the schema documents contain a keyword or a pattern that this module cannot check."""
     left = list(documents)
     while left:
         value = left.pop()
@@ -142,6 +155,7 @@ def _has_unchecked(documents: list[Any]) -> bool:
 
 
 def _schemas(schema: Node, key: str) -> list[Any]:
+    """Return the list of subschemas under a keyword such as `allOf`; empty if the value is not a list."""
     found = schema.get(key)
     return found if isinstance(found, list) else []
 

@@ -14,19 +14,21 @@ Compile = Callable[[Node], Check]
 
 
 def object_check(schema: Node, compile_: Compile) -> Check | None:
+    """Compile the schema's keywords about objects into one check; None if it has none."""
     parts = [_sizes(schema, "Properties"), _required(schema), _names(schema, compile_), _properties(schema, compile_)]
     parts += [_dependent(schema, compile_, key) for key in ("dependentRequired", "dependentSchemas", "dependencies")]
     return _for(dict, [part for part in parts if part is not None])
 
 
 def array_check(schema: Node, compile_: Compile) -> Check | None:
+    """Compile the schema's keywords about arrays into one check; None if it has none."""
     parts = [_sizes(schema, "Items"), _items(schema, compile_), _contained(schema, compile_)]
     parts.append(_unique if schema.get("uniqueItems") is True else None)
     return _for(list, [part for part in parts if part is not None])
 
 
 def _for(kind: type, checks: list[Check]) -> Check | None:
-    """Values of other types fit."""
+    """Combine checks so that they apply only to values of the Python type `kind`. Values of other types pass."""
 
     def check(value: Any, effort: Effort) -> str | None:
         if isinstance(value, kind):
@@ -39,6 +41,7 @@ def _for(kind: type, checks: list[Check]) -> Check | None:
 
 
 def _sizes(schema: Node, of: str) -> Check | None:
+    """Compile the limits on the number of properties or items. `of` is `Properties` or `Items`."""
     least, most = limit(schema, f"min{of}"), limit(schema, f"max{of}")
 
     def check(value: Any, _effort: Effort) -> str | None:
@@ -58,6 +61,7 @@ def _required(schema: Node) -> Check | None:
 
 
 def _having(listed: list[Any]) -> Check:
+    """Return a check that an object has all the listed properties."""
     names = [name for name in listed if isinstance(name, str)]
 
     def check(value: Any, effort: Effort) -> str | None:
@@ -71,6 +75,7 @@ def _having(listed: list[Any]) -> Check:
 
 
 def _names(schema: Node, compile_: Compile) -> Check | None:
+    """Compile `propertyNames` into a check."""
     if "propertyNames" not in schema.value:
         return None
     check_name = compile_(schema.at(schema.value["propertyNames"]))
@@ -85,7 +90,7 @@ def _names(schema: Node, compile_: Compile) -> Check | None:
 
 
 def _properties(schema: Node, compile_: Compile) -> Check | None:
-    """`properties`, `patternProperties`, and `additionalProperties` for the rest."""
+    """Compile `properties`, `patternProperties` and `additionalProperties` into one check."""
     named = {name: compile_(schema.at(one)) for name, one in by_name(schema.value, "properties").items()}
     patterns: list[tuple[re2._Regexp | None, Check]] = [
         (regex_of(pattern), compile_(schema.at(one))) for pattern, one in by_name(schema.value, "patternProperties").items()
@@ -111,7 +116,7 @@ def _properties(schema: Node, compile_: Compile) -> Check | None:
 
 
 def _dependent(schema: Node, compile_: Compile, key: str) -> Check | None:
-    """What else an object needs, or which schema it must fit, if it has a certain property."""
+    """Compile a dependency keyword: if an object has a certain property, it needs others too, or must fit a schema."""
     checks: dict[str, Check] = {
         name: _having(one) if isinstance(one, list) else compile_(schema.at(one))
         for name, one in by_name(schema.value, key).items()
@@ -130,7 +135,10 @@ def _dependent(schema: Node, compile_: Compile, key: str) -> Check | None:
 
 
 def _items(schema: Node, compile_: Compile) -> Check | None:
-    """Until draft 2019-09, `items` can be a list of schemas for the first items; since then `prefixItems` is."""
+    """Compile the schemas of an array's items into one check.
+
+    Until draft 2019-09, `items` can be a list of schemas for the first items; since then `prefixItems` is.
+    """
     items = schema.get("items")
     first, rest = (items, "additionalItems") if isinstance(items, list) else (schema.get("prefixItems", []), "items")
     firsts = [compile_(schema.at(one)) for one in first] if isinstance(first, list) else []
@@ -149,6 +157,7 @@ def _items(schema: Node, compile_: Compile) -> Check | None:
 
 
 def _contained(schema: Node, compile_: Compile) -> Check | None:
+    """Compile `contains`, `minContains` and `maxContains` into one check."""
     if "contains" not in schema.value:
         return None
     fits = compile_(schema.at(schema.value["contains"]))

@@ -1,4 +1,4 @@
-"""A place in a JSON Schema, and how `$ref` leads from one place to another."""
+"""The documents of a JSON Schema, their subschemas, and the resolution of `$ref`."""
 
 import re
 from collections import defaultdict
@@ -33,7 +33,10 @@ class Resource:
 
 
 class Documents:
-    """A schema, and the others by the names with which it refers to them. `draft` is for those that name none."""
+    """An index of a schema and the documents that it references, for resolving `$ref`.
+
+    `others` has these documents by the names of the references. `draft` applies to documents without `$schema`.
+    """
 
     def __init__(self, root: Any, others: Mapping[str, Any], draft: int = DEFAULT_DRAFT) -> None:
         self.resources: dict[int, Resource] = {}  # by the identity of their values
@@ -44,6 +47,7 @@ class Documents:
         self._by_name = {name: self._add(other, name, draft) for name, other in others.items()}
 
     def _add(self, document: Any, name: str, draft: int) -> "Node":
+        """Index the resources, anchors and references of a document, and return its root."""
         root = Node(document, self._resource(document, name, draft_of(document, draft), document), self)
         left = [(document, root.resource)]
         while left:
@@ -57,6 +61,7 @@ class Documents:
         return root
 
     def _resource(self, value: Any, base: str, draft: int, document: Any) -> Resource:
+        """Create and index the resource of a schema. Its `$id` is relative to the URI `base`."""
         own = _id_of(value, draft, is_root=value is document).partition("#")[0]
         made = Resource(value, _joined(base, own), draft, document, {})
         if isinstance(value, dict):
@@ -65,6 +70,7 @@ class Documents:
         return made
 
     def _note(self, node: "Node") -> None:
+        """Record the anchors and the `$ref` of one schema."""
         dynamic = RECURSIVE if node.get("$recursiveAnchor") is True else node.get("$dynamicAnchor")
         for anchor in (node.get("$anchor"), dynamic, _id_of(node.value, node.draft).partition("#")[2]):
             if anchor and isinstance(anchor, str):
@@ -75,6 +81,7 @@ class Documents:
             self.references.append(node)
 
     def find(self, name: str, start: Resource) -> "Node | None":
+        """Return the root of the resource that the URI `name` means when it is used within `start`, or None."""
         uri = _joined(start.uri, name)
         if uri == start.uri:
             return Node(start.value, start, self)
@@ -93,7 +100,7 @@ class Node:
     documents: Documents
 
     def at(self, value: Any) -> "Node":
-        """A schema within this one."""
+        """Return the node for `value`, which is a subschema of this schema."""
         return Node(value, self.documents.resources.get(id(value), self.resource), self.documents)
 
     def get(self, key: str, default: Any = None) -> Any:
@@ -113,18 +120,25 @@ class Node:
 
     @property
     def is_only_reference(self) -> bool:
-        """Until draft 7, the keywords beside `$ref` do not count."""
+        """Whether the schema has a `$ref` that hides its other keywords, as it does up to draft 7."""
         return self.draft <= DEFAULT_DRAFT and isinstance(self.get("$ref"), str)
 
     def follow(self, reference: str) -> "Node | None":
-        """None if it leads nowhere. Many schemas give their parts an `$id`, and still mean the whole document by `#`."""
+        """Return the schema to which a `$ref` leads, or None.
+
+        A bare fragment is also looked up in the whole document: many schemas give their parts an `$id`, and still mean the
+        document by `#`.
+        """
         name, _, fragment = reference.partition("#")
         start = self.documents.find(name, self.resource)
         found = None if start is None else start._within(unquote(fragment))
         return found if found is not None or name else self.at(self.resource.document)._within(unquote(fragment))
 
     def follow_dynamic(self, reference: str) -> "list[Node]":
-        """The schemas that `$dynamicRef` or `$recursiveRef` can mean. Which one it is depends on the way to this schema."""
+        """Return the schemas that `$dynamicRef` or `$recursiveRef` can mean.
+
+        Which of them applies depends on how validation reached this schema.
+        """
         found, anchor = self.follow(reference), reference.partition("#")[2]
         candidates = self.documents.dynamic.get(anchor, [])
         if found is None or all(one.value is not found.value for one in candidates):
@@ -132,6 +146,7 @@ class Node:
         return [one for one in candidates if one.resource is self.documents.root.resource] or candidates
 
     def _within(self, fragment: str) -> "Node | None":
+        """Return the subschema that a URI fragment names, as an anchor or as a JSON pointer; None if there is none."""
         if fragment and not fragment.startswith("/"):
             return self.at(self.resource.anchors[fragment]) if fragment in self.resource.anchors else None
         node = self
@@ -147,23 +162,28 @@ class Node:
 
 
 def draft_of(schema: Any, default: int) -> int:
+    """Return the number of the draft that `$schema` names, or `default`."""
     named = schema.get("$schema") if isinstance(schema, dict) else None
     return next((number for name, number in DRAFTS.items() if isinstance(named, str) and name in named), default)
 
 
 def by_name(schema: Mapping[str, Any], key: str) -> dict[str, Any]:
-    """The object under the keyword, or an empty one: a meta-schema does not check the keywords of other drafts."""
+    """Return the JSON object under the keyword, or an empty one if the value is missing or has another type.
+
+    A meta-schema does not check the keywords of other drafts.
+    """
     return schema[key] if isinstance(schema.get(key), dict) else {}
 
 
 def has_keyword(draft: int, key: str) -> bool:
-    """Validators ignore the keywords of other drafts."""
+    """Return whether the keyword has an effect in this draft. Validators ignore the keywords of other drafts."""
     if key == "dependencies":
         return draft < DRAFTS["2019-09"] or draft == EVERY_DRAFT
     return draft >= FIRST_DRAFTS.get(key, 0)
 
 
 def _id_of(schema: Any, draft: int, *, is_root: bool = False) -> str:
+    """Return the schema's `$id`, or `id` in old drafts; empty if it has none that counts."""
     if not isinstance(schema, dict) or (draft <= DEFAULT_DRAFT and "$ref" in schema and not is_root):
         return ""
     names = ("$id", "id") if is_root else ("id",) if draft <= DRAFTS["draft-04"] else ("$id",)
@@ -171,6 +191,7 @@ def _id_of(schema: Any, draft: int, *, is_root: bool = False) -> str:
 
 
 def _joined(base: str, name: str) -> str:
+    """Resolve the URI `name` against `base`."""
     try:
         return urljoin(base, name) if name else base
     except ValueError:
@@ -178,14 +199,14 @@ def _joined(base: str, name: str) -> str:
 
 
 def _inner(schema: dict[str, Any]) -> Iterator[Any]:
-    """What can be a schema, also below unknown keywords: a reference can lead there."""
+    """Yield the values in a schema that can be subschemas, also under unknown keywords: a reference can lead there."""
     for key, held in schema.items():
         if key not in DATA:
             yield from held.values() if key in NAMED and isinstance(held, dict) else held if isinstance(held, list) else (held,)
 
 
 def missing_references(documents: Documents) -> list[str]:
-    """Values of `$ref` that lead nowhere. URLs are not among them: nothing is fetched.
+    """Return the values of `$ref` in the root document that lead nowhere. URLs are left out, because nothing is fetched.
 
     If a schema within the document has an `$id` of its own, validators differ in what a reference means, and none is reported.
     """

@@ -1,4 +1,4 @@
-"""Whether two shapes demand the same, keyword by keyword. Most of two versions of a schema does, and needs no comparison."""
+"""Structural equality of shapes. Most parts of two versions of a schema are equal, and need no further comparison."""
 
 from collections import defaultdict
 
@@ -9,21 +9,28 @@ Pair = tuple[Shape, Shape]
 
 
 class Equality:
-    """For one comparison. Each pair of shapes is visited once, and without recursion."""
+    """A cached test of whether two shapes are equal, keyword by keyword.
+
+    It serves one comparison of two schemas. Each pair of shapes is visited once, and without recursion.
+    """
 
     def __init__(self, effort: Effort) -> None:
         self._effort = effort
         self._known: dict[Pair, bool] = {}
 
     def holds(self, one: Shape, other: Shape) -> bool:
-        """Raises TooMuchWork."""
+        """Return whether the two shapes have the same keywords with equal values and subschemas. Raises TooMuchWork."""
         pair = direct(one), direct(other)
         if pair not in self._known:
             self._explore(pair)
         return self._known[pair]
 
     def _explore(self, start: Pair) -> None:
-        """Shapes can contain themselves. So all pairs count as equal, until a difference within them is found."""
+        """Compare a pair of shapes and all pairs within it, and cache the results.
+
+        Shapes can contain themselves. So each pair counts as equal until a difference is found, which then spreads to the pairs
+        that contain it.
+        """
         users = defaultdict[Pair, list[Pair]](list)
         self._known[start] = True
         left, different = [start], list[Pair]()
@@ -53,6 +60,7 @@ class Equality:
 
 
 def _is_alike(one: Shape, other: Shape) -> bool:
+    """Return whether two shapes are equal at the top level, without comparing their subschemas."""
     if one.values != other.values or one.inner.keys() != other.inner.keys():
         return False
     return all(shapes.keys() == other.inner[key].keys() for key, shapes in one.inner.items())

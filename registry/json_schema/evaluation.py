@@ -1,4 +1,4 @@
-"""`unevaluatedProperties` and `unevaluatedItems` as `additionalProperties` and `items`, which can be compared.
+"""Rewrites `unevaluatedProperties` and `unevaluatedItems` as `additionalProperties` and `items`, which can be compared.
 
 They apply to what no other keyword of the schema or of its branches has evaluated. With `anyOf`, `oneOf` or `if`, that depends on
 the document. The reader then counts as evaluated what always is, and the writer what can be. So the reader accepts at most, and
@@ -11,7 +11,7 @@ IN_PLACE = ("allOf", "anyOf", "oneOf", "if", "then", "else", "dependentSchemas",
 
 
 def evaluated(shape: Shape, *, is_reader: bool) -> dict[str, dict[object, Shape]]:
-    """The keywords of the shape that have schemas, without these two."""
+    """Return the shape's subschemas by keyword, with `unevaluatedProperties` and `unevaluatedItems` rewritten or dropped."""
     inner = dict(shape.inner)
     properties, items = inner.pop("unevaluatedProperties", None), inner.pop("unevaluatedItems", None)
     if properties is None and items is None:
@@ -19,7 +19,7 @@ def evaluated(shape: Shape, *, is_reader: bool) -> dict[str, dict[object, Shape]
     parts = conjuncts(shape) if is_reader else reachable(shape, IN_PLACE)  # all that can apply to the same value
 
     def is_open(*keys: str) -> bool:
-        """Whether another part evaluates all the rest."""
+        """Return whether one of these keywords may evaluate all remaining properties or items already."""
         is_unknown = not is_reader and any(UNKNOWN in part.values for part in parts)
         return is_unknown or keys[0] in shape.inner or any(key in part.inner for part in parts[1:] for key in keys)
 

@@ -1,4 +1,4 @@
-"""Whether no document fits several shapes at once. `oneOf`, `not` and `if` need this. If it cannot be shown, the answer is no."""
+"""Proofs that no document fits several shapes at once, which the comparison of `oneOf`, `not` and `if` needs."""
 
 from collections.abc import Iterable, Sequence
 from decimal import Decimal
@@ -18,7 +18,7 @@ COUNTS = {"string": "Length", "array": "Items", "object": "Properties"}
 
 
 def exclude_each_other(shapes: Iterable[Shape], effort: Effort, depth: int = DEPTH_MAX) -> bool:
-    """Raises TooMuchWork."""
+    """Return True if no document can fit all the shapes; False if one can, or if this is unknown. Raises TooMuchWork."""
     parts = list(dict.fromkeys(part for shape in shapes for part in conjuncts(shape)))
     return _is_empty(
         parts, [part.all(kind) for part in parts for kind in ("anyOf", "oneOf") if kind in part.inner], effort, depth
@@ -26,7 +26,7 @@ def exclude_each_other(shapes: Iterable[Shape], effort: Effort, depth: int = DEP
 
 
 def _is_empty(parts: Sequence[Shape], sums: Sequence[list[Shape]], effort: Effort, depth: int) -> bool:
-    """`sums` are lists of which a document must also fit one shape each."""
+    """Return whether it can be shown that no document fits all `parts` and also one shape of each list in `sums`."""
     effort.spend(5 + sum(3 + len(part.named("oneOf")) for part in parts))
     if all(_excludes_type(parts, kind, effort, depth) for kind in sorted(_types(parts))):
         return True
@@ -40,7 +40,7 @@ def _is_empty(parts: Sequence[Shape], sums: Sequence[list[Shape]], effort: Effor
 
 
 def _types(parts: Sequence[Shape]) -> frozenset[str]:
-    """Those that all parts allow. `number` stands for the numbers that are no integers."""
+    """Return the JSON types that all parts allow. `number` stands for the numbers that are not integers."""
     types = TYPES.intersection(*(part.values["type"] for part in parts if "type" in part.values))
     if any(map(needs_object, parts)):
         types &= {"object"}
@@ -52,12 +52,16 @@ def _types(parts: Sequence[Shape]) -> frozenset[str]:
 
 
 def needs_object(shape: Shape) -> bool:
-    """Whether two branches of its `oneOf` say something about objects only. Any other value fits both, and so is refused."""
+    """Return whether the shape's `oneOf` admits only objects, because two of its branches constrain nothing else.
+
+    Any other value fits both branches, and so is refused.
+    """
     branches = (one for one in shape.all("oneOf") if all({*part.values, *part.inner} <= OF_OBJECTS for part in conjuncts(one)))
     return len(list(islice(branches, 2))) == 2
 
 
 def _excludes_type(parts: Sequence[Shape], kind: str, effort: Effort, depth: int) -> bool:
+    """Return whether it can be shown that no value of the JSON type `kind` fits all parts."""
     if kind in ("number", "integer"):
         lows, highs = ([found for part in parts if (found := bound(part, is_upper=side))] for side in (False, True))
         return any(low > high or (low == high and (is_open or is_strict)) for low, is_open in lows for high, is_strict in highs)
@@ -78,5 +82,5 @@ def _excludes_type(parts: Sequence[Shape], kind: str, effort: Effort, depth: int
 
 
 def _needs_only(shape: Shape, names: frozenset[str]) -> bool:
-    """Whether each object with these properties fits."""
+    """Return whether the shape demands nothing but the presence of properties that are among `names`."""
     return not shape.inner and shape.values.keys() <= {"required"} and shape.values.get("required", frozenset()) <= names

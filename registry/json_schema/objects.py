@@ -1,4 +1,4 @@
-"""Properties of objects.
+"""Compatibility of the properties of objects in JSON Schemas.
 
 A content model is open if `additionalProperties` accepts everything, which is the default. A new property in such a schema is
 incompatible, because earlier documents can have it with another type.
@@ -18,6 +18,7 @@ PREFIX = re.compile(r"\^((?:[\w-](?![?*{]))*+)[^|]*+")  # the characters with wh
 
 
 def object_changes(compare: Compare, reader: Shape, writer: Shape, place: str, *, is_lenient: bool) -> Iterator[Incompatibility]:
+    """Yield the reasons why the reader rejects some objects that the writer accepts."""
     accepted, given = reader.named("properties"), writer.named("properties")
     for name in dict.fromkeys((*accepted, *given)):
         yield from _property_changes(compare, reader, writer, name, below(place, "properties", name))
@@ -31,7 +32,10 @@ def object_changes(compare: Compare, reader: Shape, writer: Shape, place: str, *
 
 
 def _property_changes(compare: Compare, reader: Shape, writer: Shape, name: str, place: str) -> Iterator[Incompatibility]:
-    """Each schema that the reader can apply to this property must follow from one that the writer applies."""
+    """Yield the incompatibilities of one named property.
+
+    Each schema that the reader can apply to this property must follow from one that the writer applies.
+    """
     matching, unknown = _matching(reader, name)
     given, given_unknown = _matching(writer, name)
     demands = [(one, given) for one in matching or [reader.one("additionalProperties")]]
@@ -102,13 +106,13 @@ def _dependency_changes(compare: Compare, reader: Shape, writer: Shape, place: s
 
 
 def certain_schemas(shape: Shape, name: str) -> list[Shape]:
-    """Those that a property of this name must fit, as far as that is known."""
+    """Return the schemas that certainly apply to a property of this name."""
     matching, unknown = _matching(shape, name)
     return matching if matching or unknown else [shape.one("additionalProperties")]
 
 
 def _matching(shape: Shape, name: str) -> tuple[list[Shape], dict[str, Shape]]:
-    """The schemas for a property of this name, and those whose patterns RE2 cannot match."""
+    """Return the schemas that match a property's name, and, by pattern, those whose patterns RE2 cannot evaluate."""
     found, unknown = [shape.inner["properties"][name]] if name in shape.named("properties") else [], {}
     for pattern, one in shape.named("patternProperties").items():
         regex = regex_of(pattern)
@@ -120,16 +124,19 @@ def _matching(shape: Shape, name: str) -> tuple[list[Shape], dict[str, Shape]]:
 
 
 def _can_overlap(pattern: str, other: str) -> bool:
+    """Return whether one name might match both patterns, judging only by their literal prefixes."""
     first, second = _prefix(pattern), _prefix(other)
     return first.startswith(second) or second.startswith(first)
 
 
 @lru_cache(maxsize=PATTERNS_MAX)
 def _prefix(pattern: str) -> str:
+    """Return the literal text with which every match of an anchored pattern begins; empty if it is unknown."""
     return found[1] if (found := PREFIX.fullmatch(pattern)) else ""
 
 
 def _added(reader: Shape, writer: Shape, name: str) -> str:
+    """Return the kind of incompatibility for a property that only the reader declares."""
     if not writer.one("additionalProperties").accepts_all:
         return "PROPERTY_ADDED_NOT_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL"
     is_required = name in reader.values.get("required", ())
@@ -137,6 +144,7 @@ def _added(reader: Shape, writer: Shape, name: str) -> str:
 
 
 def _removed(reader: Shape) -> str:
+    """Return the kind of incompatibility for a property that only the writer declares."""
     if reader.one("additionalProperties").accepts_nothing and not reader.named("patternProperties"):
         return "PROPERTY_REMOVED_FROM_CLOSED_CONTENT_MODEL"
     return "PROPERTY_REMOVED_NOT_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL"

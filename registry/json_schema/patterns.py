@@ -38,14 +38,14 @@ KEPT = (r"\b", r"\B", r"\A", r"\z")  # the last two are Java's, and errors in EC
 
 @lru_cache(maxsize=PATTERNS_MAX)
 def regex_of(pattern: str) -> re2._Regexp | None:
-    """None if RE2 cannot match it, or if it is invalid."""
+    """Compile an ECMA-262 pattern with RE2. Return None if it is invalid, too large, or cannot be translated exactly."""
     translation = _Translation(pattern)
     is_small = len(PROPERTY.findall(translation.text)) <= PROPERTIES_MAX and translation.choices <= CHOICES_MAX
     return _compiled(translation.text) if translation.is_exact and is_small else None
 
 
 def is_pattern(pattern: str) -> bool:
-    """Whether it has the syntax of ECMA-262. One that is too large to be compiled passes."""
+    """Return whether the pattern has the syntax of ECMA-262. A pattern that is too large to be compiled passes."""
     translation = _Translation(pattern)
     if translation.choices > CHOICES_MAX:
         return True
@@ -54,7 +54,10 @@ def is_pattern(pattern: str) -> bool:
 
 
 def is_python_pattern(pattern: str) -> bool:
-    """Validators in Python and Java accept these, too. A class of characters can take milliseconds."""
+    """Return whether Python's `re` compiles the pattern.
+
+    Validators in Python and Java accept such patterns, too. Compiling a character class can take milliseconds.
+    """
     try:
         with warnings.catch_warnings(action="ignore"):
             re.compile(pattern)
@@ -64,13 +67,17 @@ def is_python_pattern(pattern: str) -> bool:
 
 
 def _once(repeat: re.Match[str]) -> str:
-    """RE2 limits the product of repetitions within each other."""
+    """Replace a repetition `{m,n}` with `{1}` for a syntax check, or with an invalid one if m exceeds n.
+
+    RE2 limits the product of nested repetitions.
+    """
     least, _, most = repeat[0][1:-1].partition(",")
     return "{2,1}" if most and float(least) > float(most) else "{1}"
 
 
 @lru_cache(maxsize=PATTERNS_MAX)
 def _is_known(unicode_property: str) -> bool:
+    """Return whether RE2 supports this Unicode property."""
     return _compiled(unicode_property) is not None
 
 
@@ -84,7 +91,7 @@ def _compiled(text: str) -> re2._Regexp | None:
 
 
 def _choices(tokens: list[str]) -> int:
-    """How many alternatives and optional parts a pattern has if its repetitions are written out."""
+    """Count the alternatives and optional parts that a pattern has if its repetitions are written out."""
     groups, last = [0], 0  # the counts of the open groups, and of the part that a repetition would repeat
     for token in tokens:
         inner = 0
@@ -104,7 +111,7 @@ def _choices(tokens: list[str]) -> int:
 
 
 class _Translation:
-    """If it is not exact, the text has only the same syntax."""
+    """An ECMA-262 pattern translated into RE2's syntax. Unless `is_exact`, `text` is good only for a syntax check."""
 
     def __init__(self, pattern: str) -> None:
         self.is_exact = True
@@ -112,6 +119,7 @@ class _Translation:
         self.text, self.choices = "".join(map(self._token, tokens)), _choices(tokens)
 
     def _token(self, token: str) -> str:
+        """Translate one token of the pattern."""
         if token[0] == "[":
             return self._class(token) if token.endswith("]") else "["
         if token.startswith("(?"):
@@ -131,6 +139,7 @@ class _Translation:
         return f"[{_written(member)}]"
 
     def _class(self, token: str) -> str:
+        """Translate a character class, such as `[^a-z]`."""
         is_negated = token.startswith("[^")
         members = [self._member(one) for one in IN_CLASS.findall(token[1 + is_negated : -1])]
         self.is_exact &= "[:" not in token[1:]  # POSIX's classes, which only some validators know
@@ -149,7 +158,7 @@ class _Translation:
         return f"[{'^' * is_negated}{''.join(parts)}]"
 
     def _member(self, token: str) -> int | str | None:
-        """A character, a set of them, or None for a dash."""
+        """Translate a member of a character class into a code point, the text of a set of characters, or None for a dash."""
         if len(token) == 1:
             return None if token == "-" else ord(token)
         letter, rest = token[1], token[2:]
@@ -173,4 +182,5 @@ class _Translation:
 
 
 def _written(member: int | str | None) -> str:
+    """Return a member of a character class in RE2's syntax."""
     return member if isinstance(member, str) else rf"\x{{{ord('-') if member is None else member:x}}}"

@@ -13,7 +13,7 @@ from .documents import Node
 from .patterns import regex_of
 
 Check = Callable[[Any, Effort], str | None]
-"""Why a value does not fit. The text follows the place of the value."""
+"""A function that returns why a value does not fit, or None. The text is appended to the path of the value."""
 
 
 def is_number(value: Any) -> bool:
@@ -34,12 +34,13 @@ SHOWN_MAX = 50  # characters of a value in a reason
 
 
 def shown(value: Any) -> str:
+    """Return the value's `repr`, shortened for an error message."""
     text = repr(value)
     return text if len(text) <= SHOWN_MAX else f"{text[:SHOWN_MAX]}…"
 
 
 def limit(schema: Node, key: str) -> Any:
-    """The number that is the value of the keyword; None if there is none."""
+    """Return the value of a numeric keyword; None if it is missing or not a number."""
     value = schema.get(key)
     return value if is_number(value) else None
 
@@ -59,6 +60,7 @@ def type_check(schema: Node) -> Check | None:
 
 
 def among(allowed: list[Any]) -> Check:
+    """Return a check that a value equals one of the allowed ones."""
     unlimited = Effort(1 << 62)  # the schema was accepted already
     keys = {identity(one, unlimited) for one in allowed}
 
@@ -69,7 +71,7 @@ def among(allowed: list[Any]) -> Check:
 
 
 def identity(value: Any, effort: Effort) -> Hashable:
-    """Equal for values that are equal in JSON: 1 is 1.0, and not true."""
+    """Return a hashable key that is equal for values that are equal in JSON: 1 equals 1.0, but not true."""
     effort.spend(1)
     if isinstance(value, dict):
         return frozenset((key, identity(held, effort)) for key, held in value.items())
@@ -79,6 +81,7 @@ def identity(value: Any, effort: Effort) -> Hashable:
 
 
 def string_check(schema: Node) -> Check | None:
+    """Compile `minLength`, `maxLength` and `pattern` into one check; None if there is nothing to check."""
     least, most = limit(schema, "minLength"), limit(schema, "maxLength")
     pattern = schema.get("pattern")
     regex = regex_of(pattern) if isinstance(pattern, str) else None
@@ -108,7 +111,10 @@ def matches(regex: re2._Regexp, text: str, effort: Effort) -> bool:
 
 
 def number_check(schema: Node) -> Check | None:
-    """In draft 4, `exclusiveMaximum` is a boolean beside `maximum`."""
+    """Compile the bounds and `multipleOf` into one check; None if the schema has none.
+
+    In draft 4, `exclusiveMaximum` is a boolean beside `maximum`.
+    """
     least, most, step = (limit(schema, key) for key in ("minimum", "maximum", "multipleOf"))
     above, below = limit(schema, "exclusiveMinimum"), limit(schema, "exclusiveMaximum")
     if schema.get("exclusiveMinimum") is True:
@@ -131,7 +137,7 @@ def number_check(schema: Node) -> Check | None:
 
 
 def _is_multiple(value: float | Decimal, step: float | Decimal) -> bool:
-    """As decimal numbers: 19.99 is a multiple of 0.01."""
+    """Return whether `value` is a multiple of `step` in decimal arithmetic: 19.99 is a multiple of 0.01."""
     if isinstance(value, int) and isinstance(step, int):
         return value % step == 0
     number, divisor = decimal_of(value), decimal_of(step)

@@ -1,4 +1,4 @@
-"""JSON Schema for the registry."""
+"""The registry's `Parsed` interface, implemented for JSON Schema."""
 
 import json
 import re
@@ -24,8 +24,10 @@ REFERENCED_MAX = 1_000  # documents that are kept parsed
 
 
 class JsonSchema:
+    """A parsed and valid JSON Schema. `Parsed` describes its methods."""
+
     def __init__(self, text: str, referenced: Iterable[Named]) -> None:
-        """Raises JsonSchemaError."""
+        """Parse the text, and check it against its meta-schema. Raises JsonSchemaError."""
         self._source, self._value = text, _loaded(text)
         self._others = {name: _referenced(other) for name, other in referenced}
         if not isinstance(self._value, dict | bool):
@@ -49,7 +51,7 @@ class JsonSchema:
         return exact_dumps([self._value, self._others], sort_keys=True)
 
     def former_texts(self) -> list[str]:
-        """With numbers as floats."""
+        """Return the canonical and the normal text with numbers rounded to floats, as inexact versions have them."""
         value = json.loads(self._source)
         return [exact_dumps(value), exact_dumps(value, sort_keys=True)]
 
@@ -57,12 +59,13 @@ class JsonSchema:
         return self.text
 
     def check_new(self) -> None:
-        """It is not too deep, its patterns are valid, and its references lead to places in itself or in those that it uses."""
+        """Raise JsonSchemaError if the schema is too deep, or has an invalid pattern, number or reference."""
         if self._fault is not None:
             raise JsonSchemaError(self._fault)
 
     @cached_property
     def _fault(self) -> str | None:
+        """The reason why `check_new` refuses the schema, or None."""
         try:
             check_new(self._value)
             check_numbers(self._source)
@@ -73,7 +76,7 @@ class JsonSchema:
         return next((f"$ref {missing[:200]} leads nowhere" for missing in missing_references(self._documents)), None)
 
     def check_strictly(self) -> None:
-        """There is nothing else."""
+        """Do nothing: `validateFields` adds no checks for JSON Schema."""
 
     def tags(self) -> list[Tagged]:
         return tagged_places(self._value)
@@ -87,7 +90,10 @@ class JsonSchema:
         return isinstance(self._value, dict) and name in (self._value.get("properties") or {})
 
     def incompatibilities(self, writer: Parsed, *, is_lenient: bool = False) -> list[Incompatibility]:
-        """Validators read a schema without `$schema` as draft 7 or as a later one. It must be compatible in both ways."""
+        """Return the reasons why this schema rejects some documents of the writer.
+
+        Validators read a schema without `$schema` as draft 7 or as a later draft, so it must be compatible under both readings.
+        """
         assert isinstance(writer, JsonSchema), writer
         found = incompatibilities(self._shape, writer._shape, is_lenient=is_lenient)
         if found or (self._later_shape, writer._later_shape) == (self._shape, writer._shape):
@@ -104,6 +110,7 @@ class JsonSchema:
 
     @cached_property
     def _later_shape(self) -> Shape:
+        """The shape of the schema if documents without `$schema` are read with the keywords of all drafts."""
         is_named = all(draft_of(one, EVERY_DRAFT) != EVERY_DRAFT for one in (self._value, *self._others.values()))
         if is_named or LATER.search(self.meaning) is None:
             return self._shape
@@ -129,7 +136,7 @@ class JsonSchema:
 
     @cached_property
     def _has_decimals(self) -> bool:
-        """Whether a float would round one of its numbers. Only then are documents read in the slower way."""
+        """Whether a float would round a number of the schema. Only then are documents parsed with decimals, which is slower."""
         return self.meaning != exact_dumps(json.loads(self.meaning), sort_keys=True)
 
 

@@ -1,4 +1,4 @@
-"""What a schema demands of a document, in one form for all drafts: without annotations, and with its references followed.
+"""Shapes: JSON Schemas in one form for all drafts, without annotations, and with their references resolved.
 
 The keywords are those of draft 2020-12. `const` is an `enum`, and `$ref` is a branch of `allOf`. Numbers are decimals. A keyword
 whose value has the wrong type is left out: a reference can lead to a place that no meta-schema has checked.
@@ -27,7 +27,11 @@ UNKNOWN = "unknown"  # the keyword for what cannot be compared. It follows only 
 
 @dataclass(slots=True, eq=False)
 class Shape:
-    """`values` has the keywords without schemas. Those in `inner` have schemas by name or number, or one named ""."""
+    """The constraints of one JSON Schema, in a form that is the same for all drafts.
+
+    `values` has the keywords without subschemas. `inner` has the others, each with its subschemas by name or index; a single
+    subschema has the key "".
+    """
 
     values: dict[str, Any] = field(default_factory=dict)
     inner: dict[str, dict[Any, "Shape"]] = field(default_factory=dict)
@@ -35,12 +39,15 @@ class Shape:
     behind: "Shape | None" = field(default=None, repr=False)  # the result of `direct`: a chain of references can be long
 
     def one(self, key: str) -> "Shape":
+        """Return the single subschema under the keyword; ANYTHING if the keyword is missing."""
         return self.inner[key][""] if key in self.inner else ANYTHING
 
     def all(self, key: str) -> list["Shape"]:
+        """Return the subschemas under the keyword as a list."""
         return list(self.named(key).values())
 
     def named(self, key: str) -> dict[Any, "Shape"]:
+        """Return the subschemas under the keyword, by name or index."""
         return self.inner.get(key, {})
 
     @property
@@ -56,12 +63,12 @@ ANYTHING, NOTHING = Shape(), Shape({"type": frozenset()})
 
 
 def shape_of(documents: Documents) -> Shape:
-    """Of the root. Shapes can contain themselves."""
+    """Convert the root schema into a shape. A recursive schema gives a shape that contains itself."""
     return _Shaper().run(documents.root)
 
 
 def identity(value: Any) -> Hashable:
-    """Equal for values that are equal in JSON: 1 is 1.0, and not true."""
+    """Return a hashable key that is equal for values that are equal in JSON: 1 equals 1.0, but not true."""
     if isinstance(value, dict):
         return frozenset((key, identity(held)) for key, held in value.items())
     if isinstance(value, list):
@@ -70,6 +77,8 @@ def identity(value: Any) -> Hashable:
 
 
 class _Shaper:
+    """The converter of schemas into shapes. It converts each schema once, and without recursion."""
+
     def __init__(self) -> None:
         self._made: dict[int, Shape] = {}  # by the identity of the schema
         self._left: list[tuple[Node, Shape]] = []
@@ -86,6 +95,7 @@ class _Shaper:
         return found
 
     def _shape(self, node: Node) -> Shape:
+        """Return the shape of a schema. The shape of a new schema is empty until `run` fills it."""
         if not isinstance(node.value, dict):
             return NOTHING if node.accepts_nothing else ANYTHING
         if id(node.value) not in self._made:
@@ -94,6 +104,7 @@ class _Shaper:
         return self._made[id(node.value)]
 
     def _add_references(self, node: Node, shape: Shape) -> None:
+        """Add the targets of the schema's references to the shape, as branches of `allOf`."""
         for key, draft in (("$ref", 3), ("$recursiveRef", 2019), ("$dynamicRef", 2020)):
             reference = node.get(key)
             if not isinstance(reference, str) or node.draft < draft:
@@ -108,6 +119,7 @@ class _Shaper:
 
 
 def _values(node: Node) -> Iterator[tuple[str, Any]]:
+    """Yield the schema's keywords that have no subschemas, with normalized values."""
     named = node.get("type")
     names = [named] if isinstance(named, str) else named if isinstance(named, list) else []
     if names and all(isinstance(name, str) and name in TYPES for name in names):
@@ -132,6 +144,7 @@ def _values(node: Node) -> Iterator[tuple[str, Any]]:
 
 
 def _allowed(node: Node) -> "Allowed | None":
+    """Return the values that `enum` and `const` allow together; None if the schema has neither."""
     listed = node.get("enum")
     found = Allowed({identity(one): one for one in listed}) if isinstance(listed, list) else None
     if "const" in node.value and has_keyword(node.draft, "const"):
@@ -150,6 +163,7 @@ class Allowed(dict[Hashable, Any]):
 
 
 def _limits(node: Node) -> dict[str, Decimal]:
+    """Return the schema's numeric limits by keyword, as decimals."""
     keys = (
         (*LIMITS, "minContains", "maxContains") if has_keyword(node.draft, "minContains") and "contains" in node.value else LIMITS
     )
@@ -165,12 +179,13 @@ def _names(value: Any) -> frozenset[str]:
 
 
 def _dependencies(node: Node, newer: str) -> list[tuple[str, Any]]:
+    """Return the entries of `dependencies` and of its successor keyword `newer`, as far as the draft has them."""
     keys = [key for key in ("dependencies", newer) if has_keyword(node.draft, key)]
     return [item for key in keys for item in by_name(node.value, key).items()]
 
 
 def _of_draft_3(node: Node) -> str:
-    """The keywords that later drafts lack."""
+    """Return, as JSON text, the schema's keywords of draft 3 that later drafts lack; empty if it has none."""
     found = {key: node.value[key] for key in ("extends", "disallow", "divisibleBy", "dependencies") if key in node.value}
     if isinstance(node.get("type"), list) and not all(isinstance(one, str) for one in node.get("type")):
         found["type"] = node.get("type")
@@ -179,6 +194,7 @@ def _of_draft_3(node: Node) -> str:
 
 
 def _inner(node: Node) -> Iterator[tuple[str, dict[Any, Any]]]:
+    """Yield the schema's keywords that have subschemas, each with its subschemas by name or index."""
     value = node.value
     for key, held in value.items():
         if key in SINGLE and has_keyword(node.draft, key) and _is_schema(held):
@@ -206,7 +222,7 @@ def _is_schema(value: Any) -> bool:
 
 
 def direct(shape: Shape) -> Shape:
-    """The shape behind those that only refer to another one."""
+    """Follow shapes that only refer to another one, and return the shape at the end of the chain."""
     seen = set[Shape]()
     while not shape.values and len(shape.inner) == 1 and len(shape.named("allOf")) == 1 and shape not in seen:
         seen.add(shape)
@@ -217,12 +233,12 @@ def direct(shape: Shape) -> Shape:
 
 
 def conjuncts(shape: Shape) -> list[Shape]:
-    """The shape, the branches of its `allOf`, and theirs: a document must fit all of them."""
+    """Return the shape and the branches of its `allOf`, recursively. A document must fit all of them."""
     return reachable(shape, ("allOf",))
 
 
 def reachable(shape: Shape, keys: tuple[str, ...]) -> list[Shape]:
-    """The shape, its branches under these keywords, and theirs. The nearest come first."""
+    """Return the shape and its subschemas under these keywords, recursively and breadth first."""
     found, seen = [shape], {shape}
     for one in found:
         for key in keys:

@@ -14,11 +14,12 @@ PARTS = {"items": "array", "not": "not", "if": "conditional.if", "then": "condit
 
 
 def tagged_places(schema: Any) -> list[Tagged]:
+    """Return the objects and properties of the schema that have tags, each with its tags."""
     return [Tagged(place, tuple(tags)) for place, node in _places(schema, "") if (tags := tags_of(node))]
 
 
 def change_tags(schema: Any, added: Tags, removed: Tags) -> None:
-    """In place. Raises ValueError for a place that does not exist."""
+    """Add and remove tags by modifying the schema. Raises ValueError for a path that does not exist."""
     nodes = dict(_places(schema, ""))
     for place in dict.fromkeys((*added, *removed)):
         if place not in nodes:
@@ -29,7 +30,10 @@ def change_tags(schema: Any, added: Tags, removed: Tags) -> None:
 
 
 def _places(schema: Any, scope: str, *, is_property: bool = False) -> Iterator[tuple[TagTarget, dict[str, Any]]]:
-    """An object that is the value of a property has the tags of the property."""
+    """Yield each object and property that can have tags, with its schema.
+
+    An object that is the value of a property has the tags of the property.
+    """
     if not isinstance(schema, dict):
         return
     for key, name in BRANCHES.items():

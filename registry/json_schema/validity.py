@@ -1,4 +1,4 @@
-"""Whether a document is a JSON Schema: the library `jsonschema` compares it with the meta-schema of its draft.
+"""Validation of a JSON Schema itself: the library `jsonschema` checks it against the meta-schema of its draft.
 
 The library is slow, and recurses deeply. So it gets each schema without those within it, and each such form only once.
 """
@@ -37,7 +37,7 @@ class JsonSchemaError(ValueError):
 
 
 def check_schema(root: dict[str, Any] | bool) -> None:
-    """By the rules of its draft, or of draft 7 if it names none. Raises JsonSchemaError."""
+    """Check a schema against the meta-schema of its draft, or of draft 7 if it names none. Raises JsonSchemaError."""
     from jsonschema import Draft7Validator  # most nodes need not load the library
     from jsonschema.validators import validator_for
 
@@ -60,7 +60,7 @@ def check_schema(root: dict[str, Any] | bool) -> None:
 
 
 def check_new(root: dict[str, Any] | bool) -> None:
-    """Its depth and its patterns. Raises ValueError."""
+    """Check the depth and the regular expressions of a new schema. Raises ValueError."""
     seen, characters = set[str](), 0
     for schema, place, depth in _schemas(root, draft_of(root, DEFAULT_DRAFT)):
         if depth > DEPTH_MAX:
@@ -82,7 +82,7 @@ def check_new(root: dict[str, Any] | bool) -> None:
 
 
 def _schemas(root: Any, draft: int) -> Iterator[tuple[dict[str, Any], str, int]]:
-    """Each with its place and its depth."""
+    """Yield the root and all its subschemas, each with its path and its depth."""
     left = [(root, "#", 1)]
     while left:
         schema, place, depth = left.pop()
@@ -104,7 +104,10 @@ def _has_schemas(key: str, draft: int) -> bool:
 
 
 def _hollow(key: str, held: Any, draft: int) -> Any:
-    """The value of a keyword, as valid as it was, with empty schemas in place of the real ones, and with short lists."""
+    """Return a small stand-in for a keyword's value that is valid exactly if the value is.
+
+    Subschemas are emptied or left out, and lists are shortened.
+    """
     if key in TEXTS and isinstance(held, str):
         return ""
     if key in LIMITS and type(held) in (int, float):
@@ -126,12 +129,15 @@ def _hollow(key: str, held: Any, draft: int) -> Any:
 
 
 def _names(listed: list[Any]) -> list[Any]:
-    """For a list of distinct texts."""
+    """Return a short stand-in for a list that must have distinct strings. It keeps one violation, if there is any."""
     return [one for one in listed if not isinstance(one, str)][:1] or _distinct(listed)
 
 
 def _distinct(listed: list[Any]) -> list[Any]:
-    """A repeated value twice, or else a single one. The library would compare all pairs."""
+    """Return a short stand-in for a list that must have distinct values: a repeated value twice, or else at most one.
+
+    The library would compare all pairs.
+    """
     seen = set[Hashable]()
     for one in listed:
         if (key := identity(one)) in seen:

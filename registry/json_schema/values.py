@@ -1,4 +1,4 @@
-"""Types, enumerations, and limits of texts and numbers."""
+"""Compatibility of types, enumerations, and limits of strings and numbers in JSON Schemas."""
 
 from collections.abc import Iterator
 from decimal import Decimal
@@ -15,7 +15,7 @@ SHOWN_MAX = 20  # values of an enumeration in a reason
 
 
 def types_of(shape: Shape) -> frozenset[str]:
-    """`number` stands for the numbers that are no integers."""
+    """Return the JSON types that the shape's `type` and `enum` allow. `number` stands for the numbers that are not integers."""
     types: frozenset[str] = shape.values.get("type", TYPES)
     return types & set(map(type_of, shape.values["enum"].values())) if "enum" in shape.values else types
 
@@ -35,7 +35,7 @@ def type_of(value: Any) -> str:
 
 
 def by_type(shape: Shape) -> list[Shape]:
-    """One shape for each type, if it lists several."""
+    """Split a shape that lists several types into one shape for each type."""
     types = shape.values.get("type", frozenset())
     groups = [
         {kind, "integer"} if kind == "number" else {kind} for kind in sorted(types) if kind != "integer" or "number" not in types
@@ -44,6 +44,7 @@ def by_type(shape: Shape) -> list[Shape]:
 
 
 def type_changes(reader: Shape, writer: Shape, place: str) -> Iterator[Incompatibility]:
+    """Yield an incompatibility if the writer allows a type that the reader lacks, or the reader cannot be compared."""
     if UNKNOWN in reader.values and (reader.values[UNKNOWN] != writer.values.get(UNKNOWN) or reader.named(UNKNOWN)):
         yield different("TYPE_CHANGED", place, f"{reader.values[UNKNOWN][:200]} is unknown")
     missing = types_of(writer) - reader.values.get("type", TYPES)
@@ -57,7 +58,7 @@ def type_changes(reader: Shape, writer: Shape, place: str) -> Iterator[Incompati
 
 
 def value_changes(reader: Shape, writer: Shape, types: frozenset[str], place: str) -> Iterator[Incompatibility]:
-    """`types` are those of the writer."""
+    """Yield the incompatibilities in `enum`, sizes, `pattern` and numeric limits. `types` are the writer's types."""
     yield from _enum_changes(reader, writer, place)
     for name, kind in COUNTED.items():
         if kind in types:
@@ -81,7 +82,10 @@ def _divides(step: Decimal, number: Decimal | None) -> bool:
 
 
 def count_changes(name: str, reader: Shape, writer: Shape, place: str, *, least: int = 0) -> Iterator[Incompatibility]:
-    """Of `minLength` and `maxLength`, or a similar pair. `least` is the default of the first."""
+    """Yield an incompatibility for each of `min<name>` and `max<name>` that is stricter in the reader.
+
+    `name` is, for example, `Length`. `least` is the default of the minimum.
+    """
     limit, given = reader.values.get(f"max{name}"), writer.values.get(f"max{name}")
     if limit is not None and (given is None or limit < given):
         yield _narrowed(f"max{name}", limit, given, place, "DECREASED")
@@ -91,7 +95,7 @@ def count_changes(name: str, reader: Shape, writer: Shape, place: str, *, least:
 
 
 def bound(shape: Shape, *, is_upper: bool) -> tuple[Decimal, bool] | None:
-    """The stricter one of its limits of numbers on that side, and whether it is exclusive."""
+    """Return the shape's strictest upper or lower bound for numbers, and whether it is exclusive; None if it has none."""
     keys = ("maximum", "exclusiveMaximum") if is_upper else ("minimum", "exclusiveMinimum")
     plain, exclusive = (shape.values.get(key) for key in keys)
     if exclusive is not None and (plain is None or (exclusive <= plain if is_upper else exclusive >= plain)):
@@ -112,6 +116,7 @@ def _bound_changes(reader: Shape, writer: Shape, place: str, *, is_upper: bool) 
 
 
 def _narrowed(keyword: str, limit: object, given: object, place: str, change: str) -> Incompatibility:
+    """Return the incompatibility for a limit that the reader added or tightened. `given` is the writer's limit."""
     if given is None:
         return different(f"{named(keyword)}_ADDED", below(place, keyword), f"{keyword} is {limit}")
     return different(f"{named(keyword)}_{change}", below(place, keyword), f"{keyword} is {limit}, and was {given}")
