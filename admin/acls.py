@@ -33,13 +33,16 @@ NOT_PERMITTED = "listing ACLs needs the permission DESCRIBE for the cluster, and
 
 
 class Acls:
-    """Each method raises AdminError. Apache Kafka without an authorizer responds with SECURITY_DISABLED."""
+    """Lists, creates and deletes ACLs.
+
+    Each method raises AdminError. Apache Kafka without an authorizer responds with SECURITY_DISABLED.
+    """
 
     def __init__(self, transport: Transport) -> None:
         self._transport = transport
 
     def describe(self, wanted: AclFilter | None = None) -> list[Acl]:
-        """The ACLs that a filter selects, or all."""
+        """Return the ACLs that a filter selects, or all."""
 
         def attempt() -> Struct:
             response = self._transport.send(ApiKey.DESCRIBE_ACLS, dict(zip(FILTER, astuple(wanted or AclFilter()), strict=True)))
@@ -54,15 +57,18 @@ class Acls:
             raise Unsupported(f"the cluster has an ACL of an unknown kind: {error}") from error
 
     def create(self, acls: Iterable[Acl]) -> None:
-        """Equal ones that exist stay. Raises PartialFailure."""
+        """Create these ACLs. An ACL that exists already is left as it is. Raises PartialFailure."""
         self._change(acls, ApiKey.CREATE_ACLS, ("creations", "results"), CREATION)
 
     def delete(self, acls: Iterable[Acl]) -> None:
-        """Delete exactly these. Raises PartialFailure."""
+        """Delete the ACLs that equal these exactly. Raises PartialFailure."""
         self._change(acls, ApiKey.DELETE_ACLS, ("filters", "filter_results"), FILTER)
 
     def _change(self, acls: Iterable[Acl], api: ApiKey, lists: tuple[str, str], names: tuple[str, ...]) -> None:
-        """`lists` are the fields of the request and of the response."""
+        """Create or delete ACLs, in requests of at most AT_ONCE_MAX.
+
+        `lists` names the list fields of the request and of the response. `names` are the fields of one ACL in the request.
+        """
 
         def send(node: Node, some: list[Acl]) -> Mapping[Acl, Refused | None]:
             outcomes: dict[Acl, Refused | None] = {}
@@ -76,6 +82,7 @@ class Acls:
 
 
 def _error(result: Struct) -> Refused | None:
+    """Return the error of a response or of one of its results, including errors of the ACLs that a filter matched."""
     if result.error_code == ErrorCode.cluster_authorization_failed:
         return Refused(result.error_code, NOT_PERMITTED)
     return error_in(result) or next(filter(None, map(error_in, getattr(result, "matching_acls", ()))), None)

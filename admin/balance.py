@@ -1,4 +1,7 @@
-"""An even load on the nodes: `Admin.balance`. The controller does the work, and describes it as a setting of all brokers."""
+"""Balancing of replicas and leaders across the nodes: `Admin.balance`.
+
+The controller does the work, and describes it as a setting of all brokers.
+"""
 
 import time
 from collections.abc import Sequence
@@ -23,7 +26,10 @@ CHECK_S = 2.0  # the controller makes a plan for each answer
 
 @dataclass(frozen=True, slots=True)
 class Load:
-    """What a node has. `leaders` counts the partitions of which it is the preferred leader."""
+    """The replicas, leaders, disk usage and traffic of one node.
+
+    `leaders` counts the partitions of which it is the preferred leader.
+    """
 
     node_id: int
     replicas: int
@@ -34,7 +40,10 @@ class Load:
 
 @dataclass(frozen=True, slots=True)
 class PlannedMove:
-    """`target` has one node in the place of another, or another preferred leader."""
+    """A reassignment of one partition that the balancer plans.
+
+    Compared with `replicas`, `target` replaces one node by another, or has another preferred leader.
+    """
 
     topic: str
     partition: int
@@ -46,7 +55,10 @@ class PlannedMove:
 
 @dataclass(frozen=True, slots=True)
 class Plan:
-    """`waits_for` says why nothing can move now, or is empty. If it `is_complete`, there are no more moves than these."""
+    """The state of the balancer, the moves that it plans, and the load of each node before and after them.
+
+    `waits_for` says why nothing can move now, or is empty. If `is_complete` is true, no moves are needed beyond `moves`.
+    """
 
     is_continuous: bool
     is_running: bool
@@ -59,13 +71,16 @@ class Plan:
 
 
 class Balance:
-    """Each method raises AdminError."""
+    """Previews, starts and stops the controller's balancing of replicas. Each method raises AdminError."""
 
     def __init__(self, transport: Transport, topics: Topics, configs: Configs, moves: Moves) -> None:
         self._transport, self._topics, self._configs, self._moves = transport, topics, configs, moves
 
     def plan(self) -> Plan:
-        """What the controller does and would do. Raises Unsupported if the cluster has no such balancer."""
+        """Return the moves that the controller is making and would make.
+
+        Raises Unsupported if the cluster has no such balancer.
+        """
         found = self._transport.persist(lambda: self._configs.state(ALL_BROKERS, BALANCE.name))
         if found is None:
             raise Unsupported(
@@ -75,13 +90,13 @@ class Balance:
         return typed(Plan, found | {name: [typed(kind, one) for one in found[name]] for name, kind in lists})
 
     def topics_of(self, plan: Plan) -> list[str]:
-        """The topics that will move: all, unless the plan is known to its end."""
+        """Return the topics that the plan may move. These are all topics if the plan is incomplete or has to wait."""
         if plan.is_complete and not plan.waits_for:
             return sorted({move.topic for move in plan.moves})
         return list(self._topics.all())
 
     def start(self, *, continuous: bool = False, validate_only: bool = False) -> None:
-        """Move replicas until the load is even; with `continuous`, also whenever it is uneven again."""
+        """Start moving replicas until the load is even; with `continuous`, also whenever it is uneven again."""
         changes = dict.fromkeys([RUN, CONTINUOUS] if continuous else [RUN], "true")
         self._configs.alter(ALL_BROKERS, changes, validate_only=validate_only)
 
@@ -90,7 +105,10 @@ class Balance:
         self._configs.alter(ALL_BROKERS, dict.fromkeys([RUN, CONTINUOUS]), validate_only=validate_only)
 
     def wait(self, planned: int, observer: Observer = SILENT, stalled_s: float | None = STALLED_S) -> None:
-        """Return when a run of so many moves has ended. Raises Stalled if nothing moves for so long."""
+        """Wait until the balancer's run has ended.
+
+        `planned` is the number of moves, for the progress report. Raises Stalled if nothing moves for `stalled_s`.
+        """
         standstill, reason, left = Standstill(stalled_s), "", planned
         with observer.progress("balancing", planned) as advance:
             while (plan := self.plan()).is_running:

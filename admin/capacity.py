@@ -28,9 +28,9 @@ BUSY_SHARE = 0.5  # of a core that a node may use: the rest is for failures, ret
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Load:
-    """What producers and consumers do to the whole cluster."""
+    """The workload and layout of a whole cluster, from which its capacity is estimated."""
 
-    bytes_per_s: int  # that producers send, compressed as they are
+    bytes_per_s: int  # that producers send, after their compression
     partitions: int
     replicas: int
     retention_s: int
@@ -41,7 +41,10 @@ class Load:
 
 
 def processor_ms(load: Load) -> float:
-    """Per second. The cost of a record grows with its replicas, and that of a group with its partitions."""
+    """Estimate the milliseconds of CPU time that all nodes together need per second.
+
+    The cost of a record grows with its replicas, and that of a group with its partitions.
+    """
     batches, megabytes = load.bytes_per_s / load.batch_bytes, load.bytes_per_s / MB
     producing = (batches * BATCH_MS + megabytes * WRITE_MS) * load.replicas / MEASURED_REPLICAS
     deliveries = min(batches, load.partitions / DELIVERY_INTERVAL_S)  # further batches are assumed to share these fetches
@@ -50,22 +53,28 @@ def processor_ms(load: Load) -> float:
 
 
 def node_count(load: Load, cores: float) -> int:
-    """A multiple of the number of machines, so that these are equal."""
+    """Return the number of nodes for a load that keeps `cores` busy. It is a multiple of the number of hosts."""
     least = max(cores / BUSY_SHARE, load.partitions * load.replicas / REPLICAS_MAX, load.hosts)
     return math.ceil(least / load.hosts) * load.hosts
 
 
 def stored_bytes(load: Load) -> int:
-    """On all disks. Retention deletes a segment when its newest record is old enough, so each partition has up to one more."""
+    """Estimate the bytes on all disks of the cluster together.
+
+    Retention deletes a segment when its newest record is old enough, so each partition has up to one more.
+    """
     segment = min(SEGMENT_BYTES, load.bytes_per_s * SEGMENT_S / load.partitions)
     return round((load.bytes_per_s * (load.local_retention_s or load.retention_s) + load.partitions * segment) * load.replicas)
 
 
 def uploads_per_s(load: Load) -> float:
-    """Objects with records. Each partition uploads one when it is full, or when the interval is over."""
+    """Estimate how many objects with records are uploaded to tiered storage per second.
+
+    A partition uploads an object when the object is full, or when the upload interval is over.
+    """
     return max(load.bytes_per_s / OBJECT_BYTES, min(load.partitions / UPLOAD_INTERVAL_S, load.bytes_per_s / load.batch_bytes))
 
 
 def written(load: Load) -> float:
-    """Bytes per second."""
+    """Return the bytes per second that each host writes to its disks."""
     return load.bytes_per_s * load.replicas / load.hosts

@@ -42,7 +42,7 @@ class Admin:
 
     Args:
         servers: Addresses, in a list or separated by commas; or client properties, as in a file for `--command-config`.
-        timeout_s: How long each call retries errors that may pass. A cluster that has never responded is not waited for.
+        timeout_s: How long each call retries transient errors. A cluster that has never responded is not waited for.
         needs_quorum: If false, a cluster without a quorum is used, too. Its metadata may be old.
         client_id: The name of the client in logs and quotas.
     """
@@ -61,125 +61,125 @@ class Admin:
 
     @cached_property
     def configs(self) -> "Configs":
-        """The settings of topics, brokers and groups."""
+        """The API for the settings of topics, brokers and groups."""
         from .configs import Configs
 
         return Configs(self.transport)
 
     @cached_property
     def groups(self) -> "Groups":
-        """Groups of all types, and the offsets of consumer groups."""
+        """The API for groups of all types, and for the offsets of consumer groups."""
         from .groups import Groups
 
         return Groups(self.transport)
 
     @cached_property
     def shares(self) -> "Shares":
-        """The positions and deliveries of share groups."""
+        """The API for the positions and deliveries of share groups."""
         from .shares import Shares
 
         return Shares(self.transport)
 
     @cached_property
     def queues(self) -> "Queues":
-        """Job queues."""
+        """The API for job queues."""
         from .queues import Queues
 
         return Queues(self.transport, self.topics, self.configs)
 
     @cached_property
     def acls(self) -> "Acls":
-        """Access control lists."""
+        """The API for access control lists."""
         from .acls import Acls
 
         return Acls(self.transport)
 
     @cached_property
     def quotas(self) -> "Quotas":
-        """How much users, clients and addresses may use."""
+        """The API for the quotas of users, clients and addresses."""
         from .quotas import Quotas
 
         return Quotas(self.transport)
 
     @cached_property
     def tenants(self) -> "Tenants":
-        """Teams that share the cluster."""
+        """The API for tenants: teams that share the cluster."""
         from .tenants import Tenants
 
         return Tenants(self.transport, self.topics, self.configs)
 
     @cached_property
     def users(self) -> "Users":
-        """Users that log in with a password."""
+        """The API for users that log in with a password."""
         from .users import Users
 
         return Users(self.transport)
 
     @cached_property
     def tokens(self) -> "Tokens":
-        """Delegation tokens."""
+        """The API for delegation tokens."""
         from .tokens import Tokens
 
         return Tokens(self.transport)
 
     @cached_property
     def moves(self) -> "Moves":
-        """Reassignments of partitions, their throttles, and elections of leaders."""
+        """The API for reassignments of partitions, their throttles, and elections of leaders."""
         from .moves import Moves
 
         return Moves(self.transport, self.topics, self.configs, self.logs)
 
     @cached_property
     def logs(self) -> "Logs":
-        """The logs on the disks, their compaction and their verification."""
+        """The API for the logs on the disks, their compaction and their verification."""
         from .logs import Logs
 
         return Logs(self.transport, self.topics, self.configs)
 
     @cached_property
     def delays(self) -> "Delays":
-        """Delayed records that wait."""
+        """The API for delayed records that are not due yet."""
         from .delays import Delays
 
         return Delays(self.transport, self.topics, self.configs)
 
     @cached_property
     def transactions(self) -> "Transactions":
-        """Transactions and producers."""
+        """The API for transactions and producers."""
         from .transactions import Transactions
 
         return Transactions(self.transport)
 
     @cached_property
     def nodes(self) -> "Nodes":
-        """The nodes, and whether they are in service."""
+        """The API for listing, draining and decommissioning nodes."""
         from .nodes import Nodes
 
         return Nodes(self.transport, self.topics, self.configs)
 
     @cached_property
     def quorum(self) -> "Quorum":
-        """The voters of the metadata quorum."""
+        """The API for the voters of the metadata quorum."""
         from .quorum import Quorum
 
         return Quorum(self.transport)
 
     @cached_property
     def features(self) -> "Features":
-        """The formats that the nodes use among themselves."""
+        """The API for feature levels, which decide the formats that the nodes use among themselves."""
         from .features import Features
 
         return Features(self.transport)
 
     @cached_property
     def balance(self) -> "Balance":
-        """An even load on the nodes."""
+        """The API for balancing replicas and leaders across the nodes."""
         from .balance import Balance
 
         return Balance(self.transport, self.topics, self.configs, self.moves)
 
     def metadata(self, topics: Iterable[str] | None = None) -> Metadata:
-        """The brokers in service, and these topics or all."""
+        """Return the brokers in service, and the metadata of these topics or of all."""
         return self.topics.metadata(topics)
 
     def close(self) -> None:

@@ -27,7 +27,7 @@ SYNONYM_UNITS = {"minutes": 60_000, "hours": 3_600_000}
 
 
 class Kind(IntEnum):
-    """What can have settings."""
+    """The type of a resource that has settings."""
 
     TOPIC = 2
     BROKER = 4
@@ -40,7 +40,7 @@ class Kind(IntEnum):
 
 
 class Operation(IntEnum):
-    """APPEND and SUBTRACT change a list."""
+    """The way in which a `Change` modifies a setting. APPEND and SUBTRACT change a list."""
 
     SET = 0
     DELETE = 1
@@ -49,7 +49,7 @@ class Operation(IntEnum):
 
 
 class Resource(NamedTuple):
-    """A topic, a broker, a group, or ALL_BROKERS."""
+    """The owner of a set of settings, such as a topic, a broker, a group, or ALL_BROKERS."""
 
     kind: Kind
     name: str
@@ -83,7 +83,10 @@ class Change(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Setting:
-    """`source` is one of SOURCES, or "unknown". A sensitive setting has no value."""
+    """One setting of a resource, with its value and the source of that value.
+
+    `source` is one of SOURCES, or "unknown". A sensitive setting has no value.
+    """
 
     name: str
     value: str | None
@@ -93,16 +96,16 @@ class Setting:
 
     @property
     def is_default(self) -> bool:
-        """Whether nobody has set it while the cluster ran."""
+        """Whether the value is a default or comes from the static configuration, and was not set at run time."""
         return self.source in ("default", "static")
 
     @property
     def shown(self) -> str | None:
-        """The value for people."""
+        """The value for display: "(hidden)" if the setting is sensitive."""
         return "(hidden)" if self.is_sensitive else self.value
 
     def row(self) -> dict[str, object]:
-        """As `quorumlog configs describe` prints it."""
+        """Return the setting as a row of the table that `quorumlog configs describe` prints."""
         return {"name": self.name, "value": self.shown, "source": self.source, "read_only": self.is_read_only}
 
 
@@ -120,20 +123,23 @@ Changes = Mapping[str, str | float | None] | Sequence[Change]  # in a mapping, N
 
 
 class Configs:
-    """Each method raises AdminError; those about several resources raise PartialFailure."""
+    """Reads and changes the settings of topics, brokers, groups and other resources.
+
+    Each method raises AdminError; those about several resources raise PartialFailure.
+    """
 
     def __init__(self, transport: Transport) -> None:
         self._transport = transport
 
     def describe(self, resource: Resource, names: Collection[str] | None = None) -> Settings:
-        """These settings of a resource, or all, defaults included."""
+        """Return the named settings of a resource, or all of them, defaults included."""
         try:
             return self.describe_all([resource], names)[resource]
         except PartialFailure as failure:
             raise failure.errors[resource] from None
 
     def describe_all(self, resources: Iterable[Resource], names: Collection[str] | None = None) -> dict[Resource, Settings]:
-        """The same for several resources. Each broker describes itself."""
+        """Return the named settings, or all, of each of several resources. Each broker describes itself."""
         marked = _unknown_topics()
 
         def send(node: Node, some: list[Resource]) -> dict[Resource, Settings | AdminError]:
@@ -143,7 +149,7 @@ class Configs:
         return self._transport.scatter(resources, send, lambda some: {one: _node_of(one) for one in some})
 
     def documented(self, resource: Resource) -> dict[str, Documented]:
-        """All settings of a resource, by name, for people who change them."""
+        """Return all settings of a resource by name, each with its documentation and its inherited value."""
         wanted = _named(resource) | {"configuration_keys": None}
         body = {"resources": [wanted], "include_synonyms": True, "include_documentation": True}
         marked, node = _unknown_topics(), _node_of(resource)
@@ -161,7 +167,7 @@ class Configs:
         return {name: _documented(one, entries[name], resource) for name, one in _settings(result).items()}
 
     def of_topic(self, name: str) -> dict[str, str]:
-        """The values of all settings of a topic, defaults included."""
+        """Return the values of all settings of a topic, defaults included."""
         return {key: one.value for key, one in self.describe(Resource.topic(name)).items() if one.value is not None}
 
     def alter(self, resource: Resource, changes: Changes, *, validate_only: bool = False) -> None:
@@ -176,7 +182,7 @@ class Configs:
             raise error from None
 
     def alter_all(self, changes: Mapping[Resource, Changes], *, validate_only: bool = False) -> None:
-        """The same for several resources."""
+        """Change some settings of each of several resources. The other settings stay as they are."""
         marked = _unknown_topics()
 
         def send(node: Node, some: list[Resource]) -> dict[Resource, AdminError | None]:
@@ -188,15 +194,16 @@ class Configs:
         self._transport.scatter(changes, send, lambda some: {one: _node_of(one) for one in some})
 
     def resources(self, *kinds: Kind) -> list[Resource]:
-        """The resources of these kinds, or of all. Raises Unsupported before Kafka 4.1."""
+        """List the resources of these kinds, or of all kinds. Raises Unsupported before Kafka 4.1."""
         body = {"resource_types": [int(kind) for kind in kinds]}
         response = self._transport.request(ApiKey.LIST_CONFIG_RESOURCES, body, versions=range(1, 100))
         return sorted(map(_resource, response.config_resources))
 
     def state(self, resource: Resource, name: str, *, node: Node = None, timeout_s: float | None = None) -> Any:
-        """One attempt to read a state that a node describes as JSON. None if it has no such state.
+        """Read a report that a node provides as a setting with a JSON value. Return None if it has no such report.
 
-        A large object comes in the pieces NAME.part.0, NAME.part.1, ...; a long list in several settings of the same name.
+        The request is not retried. A large object comes in the pieces NAME.part.0, NAME.part.1, ...; a long list in several
+        settings of the same name.
         """
         (result,) = self._describe(node, [resource], [name], timeout_s)
         entries = checked(result, str(resource)).configs
@@ -212,6 +219,7 @@ class Configs:
         return tuple(self._transport.send(ApiKey.DESCRIBE_CONFIGS, body, node=node, timeout_s=timeout_s).results)
 
     def _refuse_unknown(self, resource: Resource, names: Iterable[str]) -> None:
+        """Raise InvalidInput if one of the names is not a setting of the resource."""
         try:
             known = self.describe(resource)
         except Refused:  # the user may change settings, but not see them
@@ -220,7 +228,7 @@ class Configs:
 
 
 def changes_of(settings: Iterable[tuple[str, str]], deleted: Iterable[str]) -> list[Change]:
-    """The changes that set some settings, and reset others to their defaults."""
+    """Return the changes that set some settings, and reset others to their defaults."""
     return [
         *(Change(name, Operation.SET, value) for name, value in settings),
         *(Change(one, Operation.DELETE) for one in deleted),
@@ -228,12 +236,12 @@ def changes_of(settings: Iterable[tuple[str, str]], deleted: Iterable[str]) -> l
 
 
 def values_of(settings: Settings) -> dict[str, str]:
-    """The value of each setting; empty for a setting that has none."""
+    """Return the value of each setting by name. A setting without a value has an empty string."""
     return {name: one.value or "" for name, one in settings.items()}
 
 
 def state_in(values: Mapping[str, str | None], name: str) -> Any:
-    """The JSON in the settings of a response, or None."""
+    """Parse the JSON report `name` from the settings of a response. Return None if it is absent."""
     text = text_in(values, name)
     try:
         return json.loads(text) if text else None
@@ -242,7 +250,7 @@ def state_in(values: Mapping[str, str | None], name: str) -> Any:
 
 
 def _unknown_topics() -> Callable[[Refused | None], Refused | None]:
-    """A function that marks the error of an unknown topic as final, once metadata has had the time to spread."""
+    """Return a function that makes the error of an unknown topic final, once metadata has had the time to spread."""
     deadline = time.monotonic() + METADATA_LAG_S
 
     def marked(error: Refused | None) -> Refused | None:
@@ -254,6 +262,7 @@ def _unknown_topics() -> Callable[[Refused | None], Refused | None]:
 
 
 def _node_of(resource: Resource) -> Node | AdminError:
+    """Return the broker that a request about the resource must go to, None for any node, or the error of a bad id."""
     if resource.kind not in (Kind.BROKER, Kind.BROKER_LOGGER) or not resource.name:
         return None
     is_id = resource.name.isdecimal() and len(resource.name) < 10
@@ -274,6 +283,7 @@ def _entry(change: Change) -> dict[str, object]:
 
 
 def _named(resource: Resource) -> dict[str, object]:
+    """Return the fields that identify a resource in a request."""
     return {"resource_type": int(resource.kind), "resource_name": resource.name}
 
 
@@ -282,13 +292,16 @@ def _resource(result: Struct) -> Resource:
 
 
 def _documented(setting: Setting, entry: Struct, resource: Resource) -> Documented:
-    """The synonyms of a setting are its values at each source, in the order of their precedence."""
+    """Combine a setting with the documentation and the inherited value in its entry of a response.
+
+    The synonyms of a setting are its values at each source, in the order of their precedence.
+    """
     others = (one for one in getattr(entry, "synonyms", ()) if SOURCES.get(one.source) != resource.kind.name.lower())
     return Documented(setting, getattr(entry, "documentation", None) or "", next(map(_in_milliseconds, others), None))
 
 
 def _in_milliseconds(synonym: Struct) -> str | None:
-    """Some times of brokers have another unit than the setting of a topic, such as log.retention.hours."""
+    """Return the value of a synonym, converted to milliseconds if it is in minutes or hours (log.retention.hours)."""
     unit = SYNONYM_UNITS.get(synonym.name.rpartition(".")[2])
     value: str | None = synonym.value
     return str(int(value) * unit) if unit and value and value.isdecimal() else value

@@ -1,4 +1,4 @@
-"""One blocking connection to one node, with TLS and SASL. What can go wrong with it has a name: a `Finding`."""
+"""One blocking connection to one node, with TLS and SASL. Each of its failures is classified as a `Finding`."""
 
 import contextlib
 import math
@@ -21,12 +21,12 @@ ADDRESS = re.compile(r"(\[[0-9a-fA-F:.]+\]|[^\s:,\[\]]+):(\d{1,5})")
 OPENING_BYTES_MAX = 1 << 20  # of a response, until the server is known to speak Kafka's protocol
 RESPONSE_BYTES_MAX = 256 << 20
 SESSION_SHARE = 0.8  # of a SASL session, after which the connection is not used again, unless its login is renewed
-IDLE_MAX_S = 60.0  # the same; servers and firewalls close idle connections
+IDLE_MAX_S = 60.0  # an older idle connection is not used again; servers and firewalls close idle connections
 TOKEN_RETRY_S = 5.0
 
 
 class Finding(Enum):
-    """What is wrong with an address."""
+    """The reason why the node at an address cannot be used."""
 
     LEADERLESS = "knows no leader of the quorum"
     FOREIGN = "does not speak Kafka's protocol"
@@ -36,7 +36,10 @@ class Finding(Enum):
 
 
 class NodeUnavailable(Unavailable):
-    """One address cannot be used. With `is_guess`, a refusal is only concluded from a closed connection, and may pass."""
+    """The error that the node at one address cannot be used.
+
+    With `is_guess`, a refusal was only inferred from a closed connection, so it may be transient and is retried.
+    """
 
     was_sent = False  # the node may have received the request
 
@@ -51,7 +54,7 @@ class NodeUnavailable(Unavailable):
 
 
 def split_address(address: str) -> tuple[str, int] | None:
-    """Host and port of HOST:PORT or [IPV6]:PORT; None if it is neither."""
+    """Split HOST:PORT or [IPV6]:PORT into host and port. Return None if the address has neither form."""
     match = ADDRESS.fullmatch(address)
     if match is None or not 0 < int(match[2]) < 65_536:
         return None
@@ -63,7 +66,10 @@ def join_address(host: str, port: int) -> str:
 
 
 class Connection:
-    """Used by one thread at a time, and closed by its owner. After NodeUnavailable it is closed already."""
+    """A blocking, authenticated connection to one node.
+
+    It is used by one thread at a time, and closed by its owner. After NodeUnavailable it is closed already.
+    """
 
     def __init__(self, address: str, security: Security, client_id: str, timeout_s: float) -> None:
         """Connect, learn the server's versions, and log in. Raises NodeUnavailable."""
@@ -87,12 +93,16 @@ class Connection:
 
     @property
     def is_usable(self) -> bool:
-        """False after a fork, too: two processes would take each other's responses."""
+        """Whether the connection can be reused: it is open, not idle for too long, and its login is not due.
+
+        It is false after a fork, too: two processes would take each other's responses.
+        """
         is_fresh = time.monotonic() < min(self._ends_at, self._used_at + IDLE_MAX_S)
         return self._socket is not None and is_fresh and self._process == os.getpid()
 
     @property
     def is_login_due(self) -> bool:
+        """Whether the SASL session is about to expire, so that `renew_login` is needed."""
         return time.monotonic() >= self._ends_at
 
     def renew_login(self, timeout_s: float) -> None:
@@ -108,7 +118,10 @@ class Connection:
             self._finish_login(steps, self._exchange(next(steps), timeout_s, OPENING_BYTES_MAX), timeout_s)
 
     def send(self, request: Request, timeout_s: float) -> Struct:
-        """The response, with whatever error codes it has. Raises NodeUnavailable, Unsupported and InvalidInput."""
+        """Send a request and return its response, without checking its error codes.
+
+        Raises NodeUnavailable, Unsupported and InvalidInput.
+        """
         try:
             with self._explained():
                 response = self._exchange(request, timeout_s, RESPONSE_BYTES_MAX)
@@ -125,6 +138,7 @@ class Connection:
             self._socket = None
 
     def _open(self, timeout_s: float) -> None:
+        """Negotiate the API versions with the server, and log in."""
         opening = self.conversation.opening(_login(self._security))
         request = next(opening)
         try:
@@ -159,7 +173,7 @@ class Connection:
 
     @contextlib.contextmanager
     def _explained(self) -> Iterator[None]:
-        """Close the connection after any failure, because a response may be unread."""
+        """Close the connection after any failure, because a response may be unread, and raise the matching AdminError."""
         try:
             yield
         except BaseException as error:
@@ -171,6 +185,7 @@ class Connection:
 
 
 def _explanation(address: str, error: BaseException) -> Exception | None:
+    """Translate an error of the socket, TLS, the login or the codec into an AdminError. Return None for other errors."""
     import ssl  # a connection without TLS needs it only here
 
     match error:
@@ -204,6 +219,7 @@ def _reason(error: OSError) -> str:
 
 
 def _receive(connection: socket.socket, size: int, deadline: float) -> bytes:
+    """Read exactly `size` bytes from the socket. Raises TimeoutError after the deadline."""
     pieces = []
     while size:
         connection.settimeout(max(0.001, deadline - time.monotonic()))
@@ -217,6 +233,7 @@ def _receive(connection: socket.socket, size: int, deadline: float) -> bytes:
 
 
 def _login(security: Security) -> Login | None:
+    """Return the SASL login for the configured mechanism, or None without SASL."""
     if not security.uses_sasl:
         return None
     import secrets  # only clients that log in pay for the import of hashes
@@ -231,7 +248,10 @@ def _login(security: Security) -> Login | None:
 
 
 def _connect(host: str, port: int, timeout_s: float) -> socket.socket:
-    """Local clusters listen on IPv4, and Windows takes two seconds to refuse a connection to ::1."""
+    """Open a TCP connection, trying 127.0.0.1 first for localhost.
+
+    Local clusters listen on IPv4, and Windows takes two seconds to refuse a connection to ::1.
+    """
     if host == "localhost":
         with suppress(ConnectionRefusedError):
             return socket.create_connection(("127.0.0.1", port), timeout_s)

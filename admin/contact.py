@@ -24,7 +24,10 @@ HEAD_START_S = 0.1  # of an address, before the next one is tried beside it (RFC
 
 @dataclass(frozen=True, slots=True)
 class Contact:
-    """`controller` is None if the node cannot or may not name it. `complaint` says why the cluster has no quorum."""
+    """The node that a client has reached, and to which it sends the requests that any node can answer.
+
+    `controller` is None if the node cannot or may not name it. `complaint` says why the cluster has no quorum.
+    """
 
     address: str
     controller: int | None = None
@@ -32,7 +35,10 @@ class Contact:
 
 
 def examine(connection: Connection) -> Contact:
-    """Raises NodeUnavailable. A server without a quorum of this kind, or that hides it from the user, counts as healthy."""
+    """Check that the node of a connection knows a leader of the quorum, and return it as a contact.
+
+    Raises NodeUnavailable. A server that has no metadata quorum, or hides it from the user, counts as healthy.
+    """
     address, conversation = connection.address, connection.conversation
     has_quorum = conversation.version_of(ApiKey.DESCRIBE_QUORUM) is not None
     request = Request(ApiKey.DESCRIBE_QUORUM, QUORUM) if has_quorum else Request(ApiKey.METADATA, {"topics": []}, range(1, 100))
@@ -51,9 +57,10 @@ def examine(connection: Connection) -> Contact:
 
 
 def make_contact(addresses: Sequence[str], attempt: Callable[[str], Contact]) -> Contact:
-    """The first node that knows a leader, or else one that does not. Raises Unavailable if no node responds.
+    """Try the addresses in parallel, and return the first node that knows a quorum leader, or else one that does not.
 
-    Each address gets a thread for which nobody waits, because the lookup of a name cannot be interrupted.
+    Raises Unavailable if no node responds. Each address gets a thread that is never joined, because the lookup of a name cannot
+    be interrupted.
     """
     results: queue.SimpleQueue[Contact | AdminError] = queue.SimpleQueue()
 
@@ -82,6 +89,7 @@ def make_contact(addresses: Sequence[str], attempt: Callable[[str], Contact]) ->
 
 
 def _without_quorum(failures: Sequence[NodeUnavailable]) -> Contact:
+    """Return a node that responds but knows no leader. If there is none, raise the error that best explains the failures."""
     details = "; ".join(map(str, failures))
     if leaderless := [one.address for one in failures if one.finding is Finding.LEADERLESS]:
         complaint = f"the cluster has no quorum: a majority of its voters must be up and reach each other. {details}"

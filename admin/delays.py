@@ -1,4 +1,4 @@
-"""Delayed records that wait: `Admin.delays`."""
+"""Delayed records that are not due yet: `Admin.delays`."""
 
 import heapq
 import json
@@ -29,7 +29,9 @@ PRODUCE_TIMEOUT_MS = 5_000
 
 @dataclass(frozen=True, slots=True)
 class DelayedRecord:
-    """`offset` is the one with which its producer was answered. Without a `deliver-id`, `id` is @ and that offset.
+    """A record that waits in a partition until it is due.
+
+    `offset` is the offset that its producer received. Without a `deliver-id`, `id` is @ and that offset.
 
     `key` has at most 200 bytes of the key. In both, bytes that are not UTF-8 are escaped.
     """
@@ -44,20 +46,26 @@ class DelayedRecord:
 
 @dataclass(frozen=True, slots=True)
 class Cancellation:
-    """`too_late` became due while they were cancelled, so they may have been delivered."""
+    """The result of cancelling delayed records.
+
+    The records in `too_late` became due during the cancellation, so they may have been delivered.
+    """
 
     cancelled: list[DelayedRecord]
     too_late: list[DelayedRecord]
 
 
 class Delays:
-    """Each method raises AdminError."""
+    """Counts, lists and cancels delayed records that are not due yet. Each method raises AdminError."""
 
     def __init__(self, transport: Transport, topics: Topics, configs: Configs) -> None:
         self._transport, self._topics, self._configs = transport, topics, configs
 
     def counts(self, topic: str) -> list[Waiting]:
-        """For each partition, in order. It needs DESCRIBE_CONFIGS on the topic."""
+        """Return the number of waiting records for each partition of a topic, in order.
+
+        It needs DESCRIBE_CONFIGS on the topic.
+        """
 
         def attempt() -> list[Waiting]:
             described = self._topics.describe(topic)
@@ -73,7 +81,7 @@ class Delays:
         return self._transport.persist(attempt)
 
     def left_out(self, topic: str, settings: Mapping[str, str]) -> str | None:
-        """A warning for a backup or a copy of a topic with these settings; None if no record waits in it."""
+        """Return a warning that a backup or copy of the topic omits its waiting records, or None if none waits."""
         try:
             # Records may wait although the setting is off.
             waiting = sum(one.waiting for one in self.counts(topic)) if ENABLE in settings else 0
@@ -87,7 +95,9 @@ class Delays:
     def records(
         self, topic: str, partitions: Sequence[int] = (), *, record_id: str | None = None, limit: int | None = None
     ) -> list[DelayedRecord]:
-        """Those of these partitions or of all, the next one first. It needs READ on the topic, too.
+        """Return the waiting records of these partitions, or of all, in the order in which they become due.
+
+        It needs READ on the topic, too.
 
         Records of an open transaction are found only by their id.
         """
@@ -116,6 +126,7 @@ class Delays:
         )
 
     def _records(self, topic: str, number: int, name: bytes | None) -> Iterator[DelayedRecord]:
+        """Yield the waiting records of one partition, page by page: all, or those with an id."""
         query: dict[str, Any] = {"partition": number} | ({"id": name.hex()} if name else {})
 
         def attempt() -> Any:
@@ -129,6 +140,7 @@ class Delays:
             query["after"] = page[-1]["due_ms"], page[-1]["offset"]
 
     def _send_cancellation(self, place: TopicPartition, name: bytes) -> None:
+        """Produce the record that cancels the partition's delayed records with this id."""
         from quorumlog.wire.records.record import Record, build_batch  # it loads the libraries for compression
 
         # A compacted topic needs a key. An empty one limits the cancellation to this partition.
@@ -143,6 +155,7 @@ class Delays:
         self._transport.persist(attempt)
 
     def _state(self, topic: str, name: str, node: int) -> Any:
+        """Read a report about the topic's delayed records from a node. Raises Unsupported if the node has none."""
         state = self._configs.state(Resource.topic(topic), name, node=node)
         if state is None:
             raise Unsupported("this cluster has no delayed records")
@@ -166,4 +179,5 @@ def _encoded(record_id: str) -> bytes:
 
 
 def _text(digits: str) -> str:
+    """Decode hexadecimal digits to text, escaping bytes that are not UTF-8."""
     return bytes.fromhex(digits).decode(errors="backslashreplace")

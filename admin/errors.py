@@ -1,4 +1,7 @@
-"""What `admin` raises. Each message is one sentence for an operator, and contains no secret."""
+"""The exceptions that `admin` raises, and helpers that handle them.
+
+Each message is one sentence for an operator, and contains no secret.
+"""
 
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Self, TypeVar
@@ -40,7 +43,7 @@ class InvalidInput(AdminError, ValueError):
 
 
 class NotFound(AdminError, LookupError):
-    """There is no such topic, partition, group, node or profile."""
+    """The requested topic, partition, group, node or profile does not exist."""
 
 
 class Unsupported(AdminError):
@@ -77,7 +80,10 @@ class Refused(AdminError):
 
 
 class PartialFailure(AdminError):
-    """A request about several things has failed for some or all. `results` has the others. `code` is that of the first error."""
+    """A request about several items has failed for some or all of them.
+
+    `errors` has the failed items, and `results` the others. `code` is that of the first error.
+    """
 
     def __init__(self, results: Mapping[Any, Any], errors: Mapping[Any, AdminError]) -> None:
         self.results, self.errors = dict(results), dict(errors)
@@ -88,26 +94,26 @@ class PartialFailure(AdminError):
 
 
 def error_in(result: Struct, subject: str = "") -> Refused | None:
-    """The error of a response, or of one of its items."""
+    """Return the error of a response or of one of its items, or None if it has none."""
     code = getattr(result, "error_code", 0)
     return Refused(code, getattr(result, "error_message", None), subject) if code else None
 
 
 def checked(result: Struct, subject: str = "") -> Struct:
-    """A response, or one of its items. Raises Refused if it has an error."""
+    """Return a response, or one of its items, unchanged. Raises Refused if it has an error code."""
     if (error := error_in(result, subject)) is not None:
         raise error
     return result
 
 
 def check_all(outcomes: Mapping[Any, Refused | None]) -> None:
-    """Raises PartialFailure if an item of a change has an error."""
+    """Raise PartialFailure if the outcome of any item is an error."""
     if errors := {name: error for name, error in sorted(outcomes.items()) if error is not None}:
         raise PartialFailure(dict.fromkeys(outcomes.keys() - errors.keys()), errors)
 
 
 def partly(request: Callable[[], Mapping[Key, Value]]) -> tuple[dict[Key, Value], dict[Key, AdminError]]:
-    """The results and the errors of a request about several things, for a caller that can do without some."""
+    """Run a request about several items, and return its results and its errors instead of raising PartialFailure."""
     try:
         return dict(request()), {}
     except PartialFailure as failure:
@@ -115,7 +121,7 @@ def partly(request: Callable[[], Mapping[Key, Value]]) -> tuple[dict[Key, Value]
 
 
 def if_offered(request: Callable[[], Value]) -> Value | None:
-    """None if the cluster lacks this request or refuses it for good. Raises an AdminError that may pass."""
+    """Return the result of a request, or None if the cluster lacks or permanently refuses it. Transient errors are raised."""
     try:
         return request()
     except AdminError as error:
@@ -125,7 +131,7 @@ def if_offered(request: Callable[[], Value]) -> Value | None:
 
 
 def if_permitted(request: Callable[[], Value]) -> Value | None:
-    """The result of a request, or None if the user lacks a permission for it."""
+    """Return the result of a request, or None if the user lacks a permission for it."""
     try:
         return request()
     except AdminError as error:

@@ -1,4 +1,4 @@
-"""A node on its way out of the cluster: its leaderships move, then its replicas, and then it is forgotten."""
+"""The removal of a node from the cluster: its leaderships move, then its replicas, and then it is unregistered."""
 
 import time
 from collections.abc import Callable
@@ -28,7 +28,7 @@ def drain(admin: Admin, node_id: int) -> NodeState:
 
 
 def decommission(admin: Admin, state: State, node_id: int, bytes_per_s: int | None) -> list[str]:
-    """Begin to move the replicas of a node to others. Returns the topics that it has throttled."""
+    """Begin to move the replicas of a node to other nodes. Return the topics that were throttled for this."""
     held = [name for name, topic in state.topics.items() if any(node_id in one.replicas for one in topic.partitions)]
     if throttled := held if bytes_per_s else []:
         admin.nodes.decommission(node_id, validate_only=True)  # a decommission that is refused must leave no throttle
@@ -38,7 +38,10 @@ def decommission(admin: Admin, state: State, node_id: int, bytes_per_s: int | No
 
 
 def shrinking_topics(admin: Admin, state: State, node_id: int) -> list[str]:
-    """The topics with more replicas than a decommission leaves nodes. The controller accepts that only for those of tenants."""
+    """Return the topics that have more replicas than there would be nodes after this node's decommission.
+
+    The controller accepts that only for the topics of tenants.
+    """
     services = if_permitted(admin.nodes.services) or {}
     gone = {node_id, *(node for node, one in services.items() if one.word == "decommissioned")}
     left = sum(node.id not in gone for node in state.summary.nodes)
@@ -53,7 +56,7 @@ def shrinking_topics(admin: Admin, state: State, node_id: int) -> list[str]:
 
 
 def remove(admin: Admin, node_id: int, *, validate_only: bool = False) -> None:
-    """Forget a node. Raises AdminError unless it has stopped and has no replicas."""
+    """Unregister a node from the cluster. Raises AdminError unless it has stopped and has no replicas."""
     state = read_state(admin)
     if replicas := state.node(node_id).replicas:
         step = without_leader(state, node_id) or f"move them first: quorumlog nodes decommission {node_id} --wait"
@@ -68,7 +71,10 @@ def remove(admin: Admin, node_id: int, *, validate_only: bool = False) -> None:
 
 
 def read_evacuation(admin: Admin, node_id: int) -> State:
-    """Raises AdminError if the node was returned to service before it was empty."""
+    """Read the state of the cluster during a node's decommission.
+
+    Raises AdminError if the node was returned to service before it was empty.
+    """
     state = read_state(admin)
     if (left := state.node(node_id).replicas) and admin.nodes.services().get(node_id, Service()).word != "decommissioned":
         raise AdminError(f"node {node_id} was returned to service; {counted(left, 'replica is', 'replicas are')} left")
@@ -78,7 +84,11 @@ def read_evacuation(admin: Admin, node_id: int) -> State:
 def wait_until_empty(
     read: Callable[[], State], node_id: int, held: int, observer: Observer = SILENT, *, is_patient: bool = False
 ) -> None:
-    """`read` is `read_evacuation`. Raises Stalled if no replica leaves for too long, unless the caller `is_patient`."""
+    """Wait until a decommissioned node has no replicas left, and report the progress.
+
+    `read` calls `read_evacuation`, and `held` is the number of replicas at the start. Raises Stalled if no replica leaves for too
+    long, unless `is_patient` is set.
+    """
     left, said = held, ""
     progress_at = copying_at = time.monotonic()
     with observer.progress(f"moving {counted(held, 'replica')}", held) as advance:
@@ -101,7 +111,7 @@ def wait_until_empty(
 
 
 def obstacle(state: State, node_id: int) -> str | None:
-    """Why no replica of the node is being copied. None if one is."""
+    """Return the reason why no replica of the node is being copied, or None if one is."""
     held = [one for one in state.summary.not_whole if node_id in one.replicas]  # a replica that is copied is not in sync
     targets = [set(move.adding) for one in held if one.leader is not None and (move := state.moves.get(one.partition))]
     if any(adding <= state.up for adding in targets):
@@ -114,7 +124,7 @@ def obstacle(state: State, node_id: int) -> str | None:
 
 
 def without_leader(state: State, node_id: int) -> str | None:
-    """A sentence about the partitions of the node that cannot be copied, if there are any."""
+    """Return a sentence about the node's partitions that have no leader and so cannot be copied, or None."""
     places = [one.partition for one in state.summary.not_whole if node_id in one.replicas and one.leader is None]
     if not places:
         return None
@@ -125,4 +135,5 @@ def without_leader(state: State, node_id: int) -> str | None:
 
 
 def _awaited(admin: Admin, node_id: int, is_ready: Callable[[NodeState], bool], timeout_s: float) -> NodeState:
+    """Poll the state of a node until it is ready or the timeout expires, and return the last state."""
     return poll(lambda: read_state(admin).node(node_id), is_ready, timeout_s=timeout_s, pause_s=CHECK_S)

@@ -1,4 +1,4 @@
-"""The formats that the nodes of a cluster use among themselves: `Admin.features` (KIP-584)."""
+"""Feature levels, which decide the formats that the nodes use among themselves: `Admin.features` (KIP-584)."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -20,7 +20,10 @@ TIMEOUT_MS = 7_000  # within the time that a node has to respond
 
 
 class Direction(IntEnum):
-    """An unsafe downgrade may lose settings that the older formats cannot express."""
+    """The direction in which a feature level changes.
+
+    An unsafe downgrade may lose settings that the older formats cannot express.
+    """
 
     UPGRADE = 1
     SAFE_DOWNGRADE = 2
@@ -29,7 +32,7 @@ class Direction(IntEnum):
 
 @dataclass(frozen=True, slots=True)
 class Feature:
-    """The level of the cluster, and the least and the greatest one that a node supports."""
+    """A feature's level in the cluster, and the lowest and the highest level that a node supports."""
 
     level: int
     least: int
@@ -38,14 +41,14 @@ class Feature:
 
 @dataclass(frozen=True, slots=True)
 class Levels:
-    """`nodes` has the least and the greatest level of FEATURE that each node in service supports."""
+    """The features of a cluster, and for each node in service its lowest and highest supported level of FEATURE."""
 
     features: Mapping[str, Feature]
     nodes: Mapping[int, tuple[int, int]]
 
     @property
     def level(self) -> int:
-        """That of FEATURE. Raises Unsupported."""
+        """The cluster's level of `quorumlog.version`. Raises Unsupported."""
         if FEATURE not in self.features:
             raise Unsupported(f"no node has the feature {FEATURE}: they run version 0.1, or another program than quorumlog")
         return self.features[FEATURE].level
@@ -56,7 +59,7 @@ class Levels:
         return min((most for _, most in self.nodes.values()), default=0)
 
     def findings(self) -> list[str]:
-        """Which nodes have an older version, or else whether the level can rise."""
+        """Return sentences that name the nodes with an older version, or else say that the level can be raised."""
         newest = max((most for _, most in self.nodes.values()), default=0)
         old = [
             f"node {node} runs an older version: it supports {least} to {most}"
@@ -68,29 +71,32 @@ class Levels:
 
 
 class Features:
-    """Each method raises AdminError."""
+    """Reads and changes the feature levels of the cluster. Each method raises AdminError."""
 
     def __init__(self, transport: Transport) -> None:
         self._transport = transport
 
     def describe(self) -> Levels:
-        """All brokers in service must respond."""
+        """Return the cluster's feature levels, and the levels that each node supports. All brokers in service must respond."""
         nodes = self._transport.persist(lambda: {node: self._of(node) for node in read_metadata(self._transport, ()).brokers})
         newest = max(nodes.values(), key=len, default={})
         own = {node: found.get(FEATURE, Feature(1, 1, 1)) for node, found in nodes.items()}  # version 0.1 does not list it
         return Levels(dict(sorted(newest.items())), {node: (one.least, one.most) for node, one in own.items()})
 
     def is_quorumlog(self) -> bool:
-        """Whether a node supports FEATURE, as those after version 0.1 do. This needs no permission."""
+        """Return whether the cluster runs quorumlog, in a version after 0.1. This needs no permission."""
         return FEATURE in self._transport.persist(lambda: self._of(None))
 
     def level(self) -> int:
-        """That of FEATURE as one node knows it; 0 if the node does not have it. This needs no permission."""
+        """Return the level of `quorumlog.version` as one node knows it, or 0 if it lacks that feature.
+
+        This needs no permission.
+        """
         found = self._transport.persist(lambda: self._of(None))
         return found[FEATURE].level if FEATURE in found else 0
 
     def has_event_scopes(self) -> bool:
-        """Whether all nodes keep the event ids of different scopes apart."""
+        """Return whether all nodes keep the event ids of different scopes apart."""
         from quorumlog.metadata.levels import EVENT_SCOPES  # see `update`
 
         return self.level() >= EVENT_SCOPES
@@ -107,13 +113,17 @@ class Features:
             checked(result, feature)
 
     def _check_no_backlogs(self) -> None:
-        """The controller does not know the positions of groups."""
+        """Refuse a downgrade while a key has a long backlog in a share group.
+
+        The client checks this, because the controller does not know the positions of groups.
+        """
         shares, groups = Shares(self._transport), [one.id for one in Groups(self._transport).all().values() if one.type == SHARE]
         if behind := [group for group in groups if any(one.backlogs for one in shares.deliveries(group))]:
             reason = f"a key has a long backlog in the share groups {some_of(behind)}"
             raise Refused(ErrorCode.invalid_update_version, f"{reason}; let them catch up, or they would repeat finished records")
 
     def _of(self, node: Node) -> dict[str, Feature]:
+        """Request the features that a node supports, with their levels in the cluster."""
         body = {"client_software_name": "quorumlog-admin", "client_software_version": "1"}
         response = checked(self._transport.send(ApiKey.API_VERSIONS, body, node=node, versions=range(3, 100)))
         levels = {one.name: one.max_version_level for one in response.finalized_features}

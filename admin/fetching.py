@@ -1,4 +1,4 @@
-"""Single Fetch requests, for a look at stored batches without the start of a consumer."""
+"""Single Fetch requests, to inspect stored batches without starting a consumer."""
 
 from quorumlog.wire.batches import read_header
 from quorumlog.wire.codes import ApiKey
@@ -16,7 +16,7 @@ VERSIONS = range(4, 13)  # later ones name a topic by its id
 
 
 def record_at(admin: Admin, place: TopicPartition, offset: int) -> Record | None:
-    """None if this committed offset has no record. Raises AdminError."""
+    """Return the record at a committed offset, or None if that offset has no record. Raises AdminError."""
 
     def attempt() -> Record | None:
         if not (batch := fetch(admin, place, offset, bytes_max=1)):  # the first batch is always complete
@@ -27,7 +27,7 @@ def record_at(admin: Admin, place: TopicPartition, offset: int) -> Record | None
 
 
 def fetch(admin: Admin, place: TopicPartition, offset: int, bytes_max: int = FETCH_BYTES) -> bytes:
-    """One attempt."""
+    """Fetch raw batches from an offset on, from the partition's leader. The request is not retried."""
     leader = leaders(admin.transport, [place])[place]
     if isinstance(leader, AdminError):
         raise leader
@@ -35,6 +35,7 @@ def fetch(admin: Admin, place: TopicPartition, offset: int, bytes_max: int = FET
 
 
 def fetch_from(admin: Admin, leader: Node, place: TopicPartition, offset: int, bytes_max: int) -> bytes:
+    """Fetch raw batches from an offset on, from the given leader. The request is not retried."""
     wanted = {"partition": place.partition, "fetch_offset": offset, "partition_max_bytes": bytes_max}
     body = {"replica_id": -1, "max_bytes": bytes_max, "topics": [{"topic": place.topic, "partitions": [wanted]}]}
     body |= {"min_bytes": 0, "max_wait_ms": 0}  # so that a node returns no placeholder for batches without records

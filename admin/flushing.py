@@ -1,4 +1,4 @@
-"""Lets all nodes upload what they have committed, and waits for it: `Admin.logs.flush`."""
+"""Makes all nodes upload what they have committed to the bucket, and waits for it: `Admin.logs.flush`."""
 
 import time
 from collections.abc import Callable, Mapping
@@ -18,14 +18,21 @@ Step = Callable[[str], Mapping[int, FlushState | None]]  # continues the flush w
 
 @dataclass(frozen=True, slots=True)
 class Flushed:
-    """`other_topics` are neither tiered nor compacted, so the bucket has only their settings."""
+    """The result of a flush to the bucket, with the number of partitions that were uploaded.
+
+    `other_topics` are neither tiered nor compacted, so the bucket has only their settings.
+    """
 
     partitions: int
     other_topics: list[str]
 
 
 def flush(step: Step, observer: Observer, timeout_s: float) -> Flushed:
-    """The second round completes the transactions that ended during the first. A restore would end before their markers."""
+    """Make all nodes upload their committed data to the bucket, and wait until they have.
+
+    There are two rounds. The second completes the transactions that ended during the first: otherwise a restore would end before
+    their markers.
+    """
     deadline = time.monotonic() + timeout_s
     _round(step, observer, deadline)
     states = _round(step, observer, deadline)
@@ -35,6 +42,7 @@ def flush(step: Step, observer: Observer, timeout_s: float) -> Flushed:
 
 
 def _round(step: Step, observer: Observer, deadline: float) -> list[FlushState]:
+    """Start one flush, poll until no upload is missing, and return the final state of each node."""
     flush_id, notice_at = uuid4().hex, time.monotonic() + NOTICE_S
     while True:
         responses = step(flush_id)
@@ -52,6 +60,7 @@ def _round(step: Step, observer: Observer, deadline: float) -> list[FlushState]:
 
 
 def _lacks(states: Mapping[int, FlushState]) -> list[str]:
+    """Return a sentence for each node that has failed, and for each upload that is still missing."""
     if not states:
         return ["no node responds"]
     causes = {f"node {node}": state["error"] for node, state in sorted(states.items()) if state["error"]}

@@ -1,4 +1,4 @@
-"""ACLs as people think of them: users, resources, operations, and what a producer or a consumer needs."""
+"""Builds ACLs from users, resources, operations and the roles of producer and consumer, and finds ineffective ones."""
 
 from collections.abc import Iterable, Mapping, Sequence
 
@@ -21,7 +21,7 @@ NOT_ENFORCED = (
 
 
 def principal(text: str) -> str:
-    """The name of a user as ACLs write it."""
+    """Return the principal of a user name: `User:alice` for `alice`."""
     return text if text.startswith("User:") else f"User:{text}"
 
 
@@ -33,7 +33,7 @@ def acls_for(
     deny: bool = False,
     host: str = WILDCARD,
 ) -> list[Acl]:
-    """One for each principal and action. The cluster has no prefix."""
+    """Build one ACL for each principal and action. `is_prefix` does not apply to the cluster resource."""
     pattern = PatternType.PREFIXED if is_prefix else PatternType.LITERAL
     permission = Permission.DENY if deny else Permission.ALLOW
     return [
@@ -44,7 +44,7 @@ def acls_for(
 
 
 def without_meaning(operation: Operation, kind: ResourceType) -> str | None:
-    """What is wrong, if no request performs the operation on such a resource."""
+    """Return a message if no request performs this operation on this type of resource, and otherwise None."""
     if operation is Operation.ALL or operation in OPERATIONS[kind]:
         return None
     words = ", ".join(sorted(word_of(one) for one in OPERATIONS[kind]))
@@ -52,7 +52,7 @@ def without_meaning(operation: Operation, kind: ResourceType) -> str | None:
 
 
 def without_effect(acls: Iterable[Acl], policy: AccessPolicy | None) -> list[str]:
-    """Why the configuration of the nodes sets these ACLs aside."""
+    """Return warnings if these ACLs have no effect: the nodes enforce none, or one denies a super user."""
     if policy is None:
         return []
     if not policy.is_enforced:

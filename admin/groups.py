@@ -27,7 +27,10 @@ NO_GENERATION = -1
 
 @dataclass(frozen=True, slots=True)
 class Listing:
-    """`type` is "classic", "consumer" or "share"; `state` is "stable", "empty", ... Old servers leave both "unknown"."""
+    """A group in the list of all groups.
+
+    `type` is "classic", "consumer" or "share"; `state` is "stable", "empty", ... Old servers leave both "unknown".
+    """
 
     id: str
     type: str
@@ -36,7 +39,7 @@ class Listing:
 
 @dataclass(frozen=True, slots=True)
 class Member:
-    """`assigned` is in order."""
+    """A member of a group, with its assigned partitions in sorted order."""
 
     id: str
     instance: str | None
@@ -47,7 +50,10 @@ class Member:
 
 @dataclass(frozen=True, slots=True)
 class Group:
-    """`type` and `state` are as in `Listing`. `members` are in the order of their ids."""
+    """The description of a group, with its coordinator and its members.
+
+    `type` and `state` are as in `Listing`. `members` are in the order of their ids.
+    """
 
     id: str
     type: str
@@ -58,25 +64,28 @@ class Group:
 
     @property
     def owners(self) -> dict[TopicPartition, str]:
-        """The id of the member of each assigned partition; of a share group, one of its members."""
+        """The id of the member that owns each assigned partition. In a share group, it is one of the partition's members."""
         return {place: member.id for member in self.members for place in member.assigned}
 
 
 class Commit(NamedTuple):
-    """The next offset that a group reads, and the text that its member has stored with it."""
+    """A committed offset: the next offset that a group reads, and the text that its member has stored with it."""
 
     offset: int
     metadata: str = ""
 
 
 class Groups:
-    """Each method raises AdminError; those about several groups or partitions raise PartialFailure."""
+    """Lists, describes and deletes groups, and reads and sets their committed offsets.
+
+    Each method raises AdminError; those about several groups or partitions raise PartialFailure.
+    """
 
     def __init__(self, transport: Transport) -> None:
         self._transport = transport
 
     def all(self) -> dict[str, Listing]:
-        """The consumer groups and share groups that the user may describe, by id and in order. All brokers must respond."""
+        """List the consumer groups and share groups that the user may describe, by id and in order. All brokers must respond."""
 
         def attempt() -> list[Struct]:
             nodes = read_metadata(self._transport, ()).brokers  # anew: one that has failed is not in service for long
@@ -89,21 +98,21 @@ class Groups:
         }
 
     def find(self, group: str) -> Group | None:
-        """None if there is no such group."""
+        """Return the description of a group, or None if there is no such group."""
         return self.find_each([group])[group]
 
     def describe(self, group: str) -> Group:
-        """Raises NotFound, with a similar name if there is one."""
+        """Return the description of a group. Raises NotFound, with a similar name if there is one."""
         if (found := self.find(group)) is None:
             raise self.not_found(group)
         return found
 
     def not_found(self, group: str) -> NotFound:
-        """The error for a group that does not exist."""
+        """Build the error for a group that does not exist."""
         return NotFound(unknown("group", group, self.all()))
 
     def find_each(self, groups: Iterable[str]) -> dict[str, Group | None]:
-        """As `find`, with as many requests as for one group on each coordinator."""
+        """Return the description of each group, or None for one that does not exist. Requests are batched by coordinator."""
 
         def send(node: Node, ids: list[str]) -> dict[str, Group | AdminError | None]:
             found: dict[str, Group | AdminError | None] = {}
@@ -126,18 +135,18 @@ class Groups:
         return self._transport.scatter(groups, send, self._transport.coordinators)
 
     def require_idle(self, group: str) -> bool:
-        """Whether the group exists. Raises AdminError if it has members."""
+        """Check that a group has no members, and return whether it exists. Raises AdminError if it has members."""
         found = self.find(group)
         if found is not None and found.members:
             raise AdminError(f"group {group!r} is in use ({counted(len(found.members), 'member')}); stop them first")
         return found is not None
 
     def offsets(self, group: str) -> dict[TopicPartition, int]:
-        """What a group has committed; empty if there is no such group."""
+        """Return a group's committed offset for each partition. The result is empty if there is no such group."""
         return {place: commit.offset for place, commit in self.commits([group])[group].items()}
 
     def commits(self, groups: Iterable[str]) -> dict[str, dict[TopicPartition, Commit]]:
-        """What each group has committed in the topics that the user may describe."""
+        """Return the committed offsets of each group, with their metadata, in the topics that the user may describe."""
 
         def send(node: Node, ids: list[str]) -> dict[str, dict[TopicPartition, Commit] | AdminError]:
             def fetch(body: Mapping[str, object]) -> Struct:
@@ -180,7 +189,7 @@ class Groups:
             raise self.not_found(group) if error.code is ErrorCode.group_id_not_found else error
 
     def delete_offsets(self, group: str, places: Iterable[TopicPartition]) -> None:
-        """Delete offsets in topics that no member of the group reads."""
+        """Delete a group's committed offsets of these partitions. No member of the group may be reading their topics."""
         topics = with_fields(places, lambda _: {})
 
         def attempt(node: Node) -> Struct:
@@ -191,6 +200,7 @@ class Groups:
 
 
 def _word(text: str) -> str:
+    """Normalize the state or type of a group to the spelling of `Listing`."""
     return STATES.get(text, text.lower()) or "unknown"
 
 
@@ -203,6 +213,7 @@ def _errors(response: Struct) -> dict[TopicPartition, Refused | None]:
 
 
 def _commits(result: Struct, group: str) -> dict[TopicPartition, Commit] | AdminError:
+    """Return the committed offsets in a group's OffsetFetch result, or its first error."""
     if result.error_code == ErrorCode.group_id_not_found:
         return {}
     if error := error_in(result, f"group {group!r}") or next(filter(None, _errors(result).values()), None):
@@ -231,7 +242,7 @@ def _classic_group(group: Struct, coordinator: Node) -> Group:
 
 
 def assigned_in(data: bytes) -> tuple[TopicPartition, ...]:
-    """The partitions in an assignment of the classic protocol; none if its author has written something else.
+    """Parse the partitions in an assignment of the classic protocol. Return none if the bytes have another format.
 
     version int16, topics int32, for each: length int16, name, partitions int32, for each: number int32
     """

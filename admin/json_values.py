@@ -1,4 +1,4 @@
-"""Between the results of `admin` and the values of JSON."""
+"""Conversions between the results of `admin` and JSON values."""
 
 from collections.abc import Mapping
 from dataclasses import fields, is_dataclass
@@ -13,7 +13,7 @@ Result = TypeVar("Result")
 
 
 def plain(value: object) -> Any:
-    """A result as dictionaries, lists, numbers and text. A partition becomes its name, such as "orders-3"."""
+    """Convert a result to dictionaries, lists, numbers and text. A partition becomes its name, such as "orders-3"."""
     if isinstance(value, TopicPartition | UUID):
         return str(value)
     if is_dataclass(value):
@@ -24,7 +24,7 @@ def plain(value: object) -> Any:
 
 
 def typed(kind: type[Result], found: Mapping[str, Any]) -> Result:
-    """A dataclass from an object that a node has sent. Fields that a newer node has added are ignored."""
+    """Build a dataclass from a JSON object that a node has sent. Fields that a newer node has added are ignored."""
     try:
         return kind(**{one.name: found[one.name] for one in fields(kind) if one.name in found})  # type: ignore[arg-type]
     except TypeError as error:

@@ -27,7 +27,7 @@ RECORDS = (WAITING_RECORDS,)
 
 @dataclass(frozen=True, slots=True)
 class Omission:
-    """Something that does not arrive. It is a loss if records are missing."""
+    """State of one kind that a mirror or a backup does not copy. `is_loss` is true if records are missing."""
 
     kind: str
     message: str
@@ -35,39 +35,48 @@ class Omission:
 
 
 def left_behind(admin: Admin, method: CopyMethod, topics: Collection[str]) -> Iterator[str]:
-    """A sentence for each kind that the cluster has, and shows to this user. Raises AdminError."""
+    """Yield a sentence for each kind of state that this method does not copy, if the cluster has it and shows it.
+
+    Raises AdminError.
+    """
     return (one.message for state_kind in state_kinds(method, Outcome.LEFT) for one in find(admin, method, state_kind, topics))
 
 
 def find(admin: Admin, method: CopyMethod, state_kind: StateKind, topics: Collection[str]) -> list[Omission]:
-    """The omission of one kind, if the cluster has such things. Raises AdminError."""
+    """Look for state of one kind in the cluster, and return its omission in a list that is empty if there is none.
+
+    Raises AdminError.
+    """
     return omitted(method, state_kind, sorted(if_offered(partial(FINDERS[state_kind], admin, topics)) or ()))
 
 
 def omitted(method: CopyMethod, state_kind: StateKind, names: Collection[str], most: int = NAMED_MAX) -> list[Omission]:
-    """The omission of these things, if there are any."""
+    """Build the omission of the named things of one kind. Return it in a list, which is empty without names."""
     message = f"{state_kind.name} ({some_of(list(names), most)}): {state_kind.handling(method).note}"
     return [Omission(state_kind.name, message, state_kind in RECORDS)] if names else []
 
 
 def _waiting(admin: Admin, topics: Collection[str]) -> list[str]:
-    """Records can wait although their topic has delays switched off."""
+    """Describe how many delayed records wait in each topic. Records can wait although delays are switched off."""
     counts = {topic: sum(one.waiting for one in if_offered(partial(admin.delays.counts, topic)) or ()) for topic in topics}
     return [f"{count} in {topic}" for topic, count in counts.items() if count]
 
 
 def _with_storage_settings(admin: Admin, topics: Collection[str]) -> list[str]:
+    """Name the storage settings that are set on these topics themselves."""
     chosen = (name for name in topics if name != SCHEMAS_TOPIC)  # a registry has set those
     described = admin.configs.describe_all([*map(Resource.topic, chosen)], STORAGE_SETTINGS.stored_in).items()
     return [f"{one.name} of {topic.name}" for topic, settings in described for one in settings.values() if one.source == "topic"]
 
 
 def _tiered(admin: Admin, topics: Collection[str]) -> list[str]:
+    """Return those of the topics that use tiered storage."""
     described = admin.configs.describe_all([*map(Resource.topic, topics)], [REMOTE_ENABLE]).items()
     return [topic.name for topic, settings in described if any(one.value == "true" for one in settings.values())]
 
 
 def _with_authorization(admin: Admin, topics: Collection[str]) -> list[str]:
+    """Return the names of the subscriptions to these topics that need an Authorization header."""
     return [one.name for one in visible_subscriptions(admin) if one.topic in topics and one.needs_authorization]
 
 
