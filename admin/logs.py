@@ -34,7 +34,7 @@ CHECK_S = 0.3
 
 @dataclass(frozen=True, slots=True)
 class Log:
-    """`behind` counts the records up to the high watermark."""
+    """The size in bytes of one replica's log. `behind` counts the records that it lacks up to the high watermark."""
 
     size: int
     behind: int
@@ -42,7 +42,10 @@ class Log:
 
 @dataclass(frozen=True, slots=True)
 class Directory:
-    """One directory of a node. Servers before Kafka 3.3 do not say how large its volume is. With an `error`, it lists no logs."""
+    """One data directory of a node, with its logs.
+
+    Servers before Kafka 3.3 do not say how large its volume is. With an `error`, it lists no logs.
+    """
 
     node: int
     path: str
@@ -56,13 +59,16 @@ State = TypeVar("State", Compaction, Verification, BucketCheck)
 
 
 class Logs:
-    """Each method raises AdminError. Nodes that do not respond are left out of the results."""
+    """Describes the logs on the nodes' disks, and has them compacted, verified or flushed to the bucket.
+
+    Each method raises AdminError. Nodes that do not respond are left out of the results.
+    """
 
     def __init__(self, transport: Transport, topics: Topics, configs: Configs) -> None:
         self._transport, self._topics, self._configs = transport, topics, configs
 
     def directories(self, places: Iterable[TopicPartition] | None = None, nodes: Iterable[int] | None = None) -> list[Directory]:
-        """Those of these nodes or of all, with the logs of these partitions or of all."""
+        """Return the data directories of these nodes or of all, with the logs of these partitions or of all."""
         named = None if places is None else [{"topic": name, "partitions": ones} for name, ones in by_topic(places).items()]
 
         def attempt(node: int) -> Struct:
@@ -75,7 +81,10 @@ class Logs:
         return [_directory(node, one) for node, response in found.items() for one in response.results]
 
     def sizes(self, places: Iterable[TopicPartition]) -> dict[TopicPartition, dict[int, int]]:
-        """The bytes of each partition, by node. Of a log and its unfinished copy on another disk, the larger one counts."""
+        """Return the size in bytes of each partition, by node.
+
+        If a log has an unfinished copy on another disk, the larger of the two counts.
+        """
         found: dict[TopicPartition, dict[int, int]] = {place: {} for place in places}
         for directory in self.directories(found):
             for place in directory.logs.keys() & found.keys():
@@ -83,7 +92,7 @@ class Logs:
         return found
 
     def flush(self, observer: Observer = SILENT, timeout_s: float = STALLED_S) -> Flushed:
-        """Return when the bucket has the metadata, the offsets, and all that tiered and compacted topics have committed now."""
+        """Upload the metadata, the offsets, and all that tiered and compacted topics have committed, and wait for it."""
 
         def step(flush_id: str) -> dict[int, FlushState | None]:
             nodes, name = self._topics.metadata(()).brokers, f"{FLUSH.name}.{flush_id}"
@@ -92,16 +101,16 @@ class Logs:
         return flush(step, observer, timeout_s)
 
     def compactions(self, topic: str) -> list[Compaction]:
-        """The state of each replica of a topic, in order. Empty with Apache Kafka."""
+        """Return the compaction state of each replica of a topic, in order. Empty with Apache Kafka."""
         return self._states(topic, COMPACTIONS, Compaction)
 
     def compact(self, topic: str) -> int:
-        """Let each replica compact all records that it has now. Returns the number of the request."""
+        """Request that each replica of a topic compacts all records that it has now. Return the number of the request."""
         self.check_compaction(topic)
         return self._request(topic, COMPACTION)
 
     def check_compaction(self, topic: str) -> None:
-        """Raises AdminError unless the topic exists and is compacted."""
+        """Raise AdminError unless the topic exists and is compacted."""
         self._topics.describe(topic)
         if "compact" not in (policy := self._configs.of_topic(topic)["cleanup.policy"]):
             raise InvalidInput(f"topic {topic!r} is not compacted: its cleanup.policy is {policy or 'empty'}")
@@ -109,7 +118,10 @@ class Logs:
     def wait_for_compaction(
         self, topic: str, request: int, observer: Observer = SILENT, stalled_s: float | None = COMPACTION_S
     ) -> list[Compaction]:
-        """The states when all replicas that respond have met the request. Raises Stalled if no pass ends for so long."""
+        """Wait until all replicas that respond have compacted as requested, and return their states.
+
+        Raises Stalled if no compaction pass ends for `stalled_s`.
+        """
 
         def left(one: Compaction) -> int:
             return int(one.request_met < request)
@@ -119,14 +131,20 @@ class Logs:
         return states
 
     def verify(self, topic: str) -> int:
-        """Let each replica read its log and check every batch, and each leader its objects. Returns the request's number."""
+        """Request that each replica checks every batch of its log, and each leader its objects in the bucket.
+
+        Returns the number of the request.
+        """
         self._topics.describe(topic)
         return self._request(topic, SCRUB)
 
     def wait_for_verification(
         self, topic: str, request: int, observer: Observer = SILENT, stalled_s: float | None = STALLED_S
     ) -> list[Verification]:
-        """The results when all replicas that respond have one. Raises Stalled if nothing is read for so long."""
+        """Wait until all replicas that respond have verified their logs, and return their results.
+
+        Raises Stalled if nothing is read for `stalled_s`.
+        """
 
         def left(one: Verification) -> int:
             if one.request < request:
@@ -143,7 +161,10 @@ class Logs:
     def wait_for_bucket_check(
         self, topic: str, request: int, observer: Observer = SILENT, stalled_s: float | None = STALLED_S
     ) -> list[BucketCheck]:
-        """The same for the objects of a topic, from each leader that responds. It is empty if the topic is not in a bucket."""
+        """Wait until each leader that responds has verified the topic's objects in the bucket, and return the results.
+
+        The list is empty if the topic is not in a bucket. Raises Stalled if nothing is read for `stalled_s`.
+        """
 
         def left(one: BucketCheck) -> int:
             return one.left_bytes + 1 if one.request < request or one.is_requested else 0
@@ -154,13 +175,17 @@ class Logs:
         return read() and self._wait(topic, read, left, lambda one: one.left_bytes, observer, stalled_s)
 
     def _request(self, topic: str, work: str) -> int:
-        """The numbers of requests increase whatever the clocks say, so that a later request satisfies an earlier one."""
+        """Request a compaction or a verification through a setting of the topic, and return the request's number.
+
+        The numbers increase whatever the clocks say, so that a later request satisfies an earlier one.
+        """
         last = int(self._configs.of_topic(topic).get(f"{work}.request") or 0)
         request = max(int(time.time() * 1000), last + 1)
         self._configs.alter(Resource.topic(topic), {f"{work}.request": str(request)})
         return request
 
     def _states(self, topic: str, report: Report[list[State]], kind: type[State]) -> list[State]:
+        """Collect a report about the topic's replicas from all nodes that respond, sorted by partition and node."""
         found = self._transport.try_each(
             self._topics.metadata(()).brokers,
             lambda node: self._configs.state(Resource.topic(topic), report.name, node=node),
@@ -177,7 +202,10 @@ class Logs:
         observer: Observer,
         stalled_s: float | None,
     ) -> list[State]:
-        """`left` is the work that a replica still has. `progress` changes while it works."""
+        """Poll the states of the replicas until none has work left, and return them.
+
+        `left` returns the work that a replica still has. `progress` returns a value that changes while it works.
+        """
         standstill, silence = Standstill(stalled_s), Standstill(stalled_s and min(stalled_s, BLOCKED_S))
         rest = sum(map(left, states := read()))
         with observer.progress(topic, rest) as advance:
@@ -201,7 +229,7 @@ class Logs:
             observer.notify(f"the replicas on node {', '.join(map(str, missing))} do not respond; they do the work later")
 
     def without_state(self, topic: str, states: Sequence[State]) -> list[int]:
-        """The nodes that have replicas of the topic, and are missing in the result of a wait."""
+        """Return the nodes that have replicas of the topic, but are missing in `states`."""
         nodes = {node for one in self._topics.describe(topic).partitions for node in one.replicas}
         return sorted(nodes - {one.node for one in states})
 

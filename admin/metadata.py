@@ -28,7 +28,10 @@ class Broker:
 
 @dataclass(frozen=True, slots=True)
 class Partition:
-    """`leader` is None if there is none. The first replica is the preferred leader."""
+    """The leader, the replicas and the in-sync replicas of one partition.
+
+    `leader` is None if there is none. The first replica is the preferred leader.
+    """
 
     number: int
     leader: int | None
@@ -39,7 +42,7 @@ class Partition:
 
 @dataclass(frozen=True, slots=True)
 class Topic:
-    """`partitions` are in the order of their numbers."""
+    """The metadata of a topic, with its partitions in the order of their numbers."""
 
     name: str
     id: UUID
@@ -48,7 +51,7 @@ class Topic:
 
     @property
     def is_of_cluster(self) -> bool:
-        """Whether it is internal, or has the registry's schemas, which clients may write."""
+        """Whether the topic belongs to the cluster itself: it is internal, or is `_schemas`, which clients may write."""
         return self.is_internal or self.name == "_schemas"
 
     @property
@@ -57,7 +60,10 @@ class Topic:
         return max((len(one.replicas) for one in self.partitions), default=0)
 
     def places(self, numbers: Iterable[int] = ()) -> list[TopicPartition]:
-        """These partitions in order, or all. Raises NotFound for one that does not exist."""
+        """Return the partitions with these numbers, or all, as sorted `TopicPartition`s.
+
+        Raises NotFound for one that does not exist.
+        """
         known = range(len(self.partitions))
         chosen = sorted(set(numbers)) or known
         if missing := [number for number in chosen if number not in known]:
@@ -65,13 +71,16 @@ class Topic:
         return [TopicPartition(self.name, number) for number in chosen]
 
     def leaders(self) -> dict[TopicPartition, int]:
-        """Those of the partitions that have one. A request about another partition would wait for an election."""
+        """Return the leader of each partition that has one. A request about another partition would wait for an election."""
         return {TopicPartition(self.name, one.number): one.leader for one in self.partitions if one.leader is not None}
 
 
 @dataclass(frozen=True, slots=True)
 class Metadata:
-    """`brokers` are those in service. `errors` has the requested topics that do not exist, or that the user may not describe."""
+    """The brokers and topics of a cluster, as one node reports them.
+
+    `brokers` are those in service. `errors` has the requested topics that do not exist, or that the user may not describe.
+    """
 
     cluster_id: str | None
     brokers: Mapping[int, Broker]
@@ -81,7 +90,7 @@ class Metadata:
 
 
 def read_metadata(transport: Transport, topics: Iterable[str] | None = None, *, node: Node = None) -> Metadata:
-    """One attempt, for these topics or all. It creates no topic."""
+    """Request the metadata of these topics, or of all, without retries. No topic is created."""
     named = None if topics is None else [{"name": name} for name in dict.fromkeys(topics)]
     body = {"topics": named, "allow_auto_topic_creation": False}
     response = checked(transport.send(ApiKey.METADATA, body, node=node, versions=VERSIONS))
@@ -98,7 +107,7 @@ def read_metadata(transport: Transport, topics: Iterable[str] | None = None, *, 
 
 
 def leaders(transport: Transport, places: Sequence[TopicPartition]) -> dict[TopicPartition, Node | AdminError]:
-    """The leader of each partition: a `locate` for `Transport.scatter`."""
+    """Look up the leader of each partition, or the error why it has none. Usable as `locate` for `Transport.scatter`."""
     metadata = read_metadata(transport, (place.topic for place in places))
 
     def leader(place: TopicPartition) -> Node | AdminError:
@@ -116,7 +125,7 @@ def leaders(transport: Transport, places: Sequence[TopicPartition]) -> dict[Topi
 
 
 def by_topic(places: Iterable[TopicPartition]) -> dict[str, list[int]]:
-    """Partitions as most requests list them."""
+    """Group partition numbers by their topic, as most requests list them."""
     grouped: dict[str, list[int]] = {}
     for topic, number in places:
         grouped.setdefault(topic, []).append(number)
@@ -126,7 +135,7 @@ def by_topic(places: Iterable[TopicPartition]) -> dict[str, list[int]]:
 def with_fields(
     places: Iterable[TopicPartition], fields: Callable[[TopicPartition], Mapping[str, object]]
 ) -> list[dict[str, object]]:
-    """Partitions as the requests list them that say something about each."""
+    """Build the list of topics of a request, in which each partition has the fields that `fields` returns for it."""
     return [
         {"name": name, "partitions": [{"partition_index": one, **fields(TopicPartition(name, one))} for one in numbers]}
         for name, numbers in by_topic(places).items()
@@ -134,12 +143,12 @@ def with_fields(
 
 
 def by_place(topics: Iterable[Struct]) -> dict[TopicPartition, Struct]:
-    """The partitions in most responses."""
+    """Index the partition entries in the topics of a response by `TopicPartition`."""
     return {TopicPartition(topic.name, one.partition_index): one for topic in topics for one in topic.partitions}
 
 
 def topic_in(topic: Struct) -> Topic:
-    """Of a response to Metadata or DescribeTopicPartitions."""
+    """Build a `Topic` from its entry in a response to Metadata or DescribeTopicPartitions."""
     partitions = sorted(map(_partition, topic.partitions), key=lambda one: one.number)
     return Topic(topic.name, topic.topic_id, tuple(partitions), topic.is_internal)
 

@@ -1,4 +1,4 @@
-"""Where partitions lie, and who leads them: `Admin.moves`.
+"""Reassignments of partitions, their throttles, and elections of leaders: `Admin.moves`.
 
 A throttle has the settings of kafka-reassign-partitions, so either tool can continue where the other stopped.
 """
@@ -33,7 +33,7 @@ Assignment = Mapping[TopicPartition, Sequence[int]]  # the replicas of each part
 
 @dataclass(frozen=True, slots=True)
 class Move:
-    """A partition on its way from the replicas `origin` to `to`."""
+    """A reassignment in progress, from the replicas `origin` to the replicas `to`."""
 
     to: Sequence[int]
     adding: Sequence[int]
@@ -42,7 +42,7 @@ class Move:
 
 @dataclass(frozen=True, slots=True)
 class Copy:
-    """How far a move is: the bytes of the smallest new replica, and the share of all bytes that is copied."""
+    """The progress of a move: the bytes of the smallest new replica, and the share of all bytes that is copied."""
 
     move: Move
     size: int
@@ -50,13 +50,16 @@ class Copy:
 
 
 class Moves:
-    """Each method raises AdminError; those about several partitions raise PartialFailure."""
+    """Reassigns partitions, throttles their copying, and elects leaders.
+
+    Each method raises AdminError; those about several partitions raise PartialFailure.
+    """
 
     def __init__(self, transport: Transport, topics: Topics, configs: Configs, logs: Logs) -> None:
         self._transport, self._topics, self._configs, self._logs = transport, topics, configs, logs
 
     def all(self) -> dict[TopicPartition, Move]:
-        """The moves in progress, in order."""
+        """Return the moves in progress, by partition and in order."""
         body = {"timeout_ms": TIMEOUT_MS, "topics": None}
         found = by_place(self._transport.request(ApiKey.LIST_PARTITION_REASSIGNMENTS, body).topics)
         return {
@@ -69,7 +72,7 @@ class Moves:
         }
 
     def copies(self, places: Collection[TopicPartition] | None = None) -> dict[TopicPartition, Copy]:
-        """The progress of the moves of these partitions, or of all."""
+        """Return the progress of the moves of these partitions, or of all."""
         moves = {place: move for place, move in self.all().items() if places is None or place in places}
         sizes = self._logs.sizes(moves) if moves else {}
         return {place: copy_of(move, sizes[place]) for place, move in moves.items()}
@@ -87,7 +90,7 @@ class Moves:
         self.reassign(wanted)
 
     def cancel(self, places: Collection[TopicPartition], *, validate_only: bool = False) -> list[TopicPartition]:
-        """Cancel the moves of these partitions, and lift their throttles. Returns those that were moving."""
+        """Cancel the moves of these partitions, and lift their throttles. Return the partitions that were moving."""
         if (moving := [place for place in self.all() if place in places]) and not validate_only:
             self.reassign(dict.fromkeys(moving))
             self.lift_throttles(by_topic(moving), ended=moving)
@@ -96,7 +99,11 @@ class Moves:
     def wait(
         self, wanted: Assignment, observer: Observer = SILENT, stalled_s: float | None = STALLED_S
     ) -> dict[TopicPartition, Partition]:
-        """The partitions after their moves, which somebody may have changed. Raises Stalled if nothing is copied for so long."""
+        """Wait until these partitions have finished moving, and return their metadata.
+
+        The replicas can differ from `wanted` if another client has changed a move. Raises Stalled if nothing is copied for
+        `stalled_s`.
+        """
         standstill, done = Standstill(stalled_s), 0
         with observer.progress(f"moving {', '.join(by_topic(wanted))}", STEPS) as advance:
             while copies := self.copies(wanted):
@@ -121,7 +128,7 @@ class Moves:
     def elect(
         self, places: Iterable[TopicPartition] | None = None, *, unclean: bool = False
     ) -> dict[TopicPartition, Refused | None]:
-        """Make the preferred replicas the leaders. The result has None for each election, and else why there was none.
+        """Make the preferred replicas the leaders. Return None for each elected partition, or the reason for no election.
 
         With `unclean`, any live replica is elected for a partition without a leader: records can be lost.
         """
@@ -166,7 +173,7 @@ class Moves:
         self._transport.scatter(wanted, send)
 
     def _alter_existing(self, changes: Mapping[Resource, Changes]) -> None:
-        """A topic may have been deleted meanwhile."""
+        """Change the settings of several resources, ignoring topics that were deleted meanwhile."""
         try:
             self._configs.alter_all(changes)
         except PartialFailure as failure:
@@ -175,29 +182,36 @@ class Moves:
                 raise PartialFailure(failure.results, errors) from None
 
     def _partitions(self, places: Iterable[TopicPartition]) -> dict[TopicPartition, Partition]:
+        """Read the current metadata of these partitions."""
         topics = [(self._topics.describe(name), numbers) for name, numbers in by_topic(places).items()]
         return {place: topic.partitions[place.partition] for topic, numbers in topics for place in topic.places(numbers)}
 
 
 def spread(nodes: Sequence[int], places: Sequence[TopicPartition]) -> dict[TopicPartition, list[int]]:
-    """The nodes for each partition. Of several partitions each begins with the next node, so that not one leads them all."""
+    """Assign these nodes as the replicas of each partition, rotated so that not one node leads all partitions."""
     firsts = {place: place.partition % len(nodes) if len(places) > 1 else 0 for place in places}
     return {place: [*nodes[first:], *nodes[:first]] for place, first in firsts.items()}
 
 
 def astray(wanted: Assignment, found: Mapping[TopicPartition, Partition]) -> list[TopicPartition]:
-    """The partitions that are not where they were to go."""
+    """Return the partitions whose replicas differ from the wanted assignment."""
     return [place for place, nodes in wanted.items() if list(found[place].replicas) != list(nodes)]
 
 
 def copy_of(move: Move, sizes: Mapping[int, int]) -> Copy:
-    """`sizes` are those of the partition, by node. The largest replica shows how much is to be copied."""
+    """Compute the progress of a move.
+
+    `sizes` are those of the partition, by node. The largest replica shows how much is to be copied.
+    """
     copied, whole = [sizes.get(node, 0) for node in move.adding], max(sizes.values(), default=0) * len(move.adding)
     return Copy(move, min(copied, default=0), sum(copied) / whole if whole else 0.0)
 
 
 def throttle_of(held: Assignment, wanted: Assignment, bytes_per_s: int, in_service: Collection[int]) -> dict[Resource, Changes]:
-    """Old replicas may lead, and new ones follow. Each of their nodes gets the rate for both."""
+    """Return the settings that throttle the moves from the assignment `held` to `wanted`.
+
+    Old replicas are throttled as leaders, and new ones as followers. Each of their nodes in service gets both rates.
+    """
     nodes = {node for assignment in (held, wanted) for replicas in assignment.values() for node in replicas if node in in_service}
     changes: dict[Resource, Changes] = {Resource.broker(node): dict.fromkeys(RATES, str(bytes_per_s)) for node in sorted(nodes)}
     new = {place: [node for node in replicas if node not in held[place]] for place, replicas in wanted.items()}

@@ -11,7 +11,11 @@ TIMEOUT_S = 2.0
 
 
 def node_states(admin: Admin, nodes: Iterable[int], name: str) -> dict[int, Any]:
-    """Without the nodes that do not answer, or lack this report. Empty if the user may not describe the nodes' settings."""
+    """Return the report `name` of each node.
+
+    Nodes that do not respond or lack this report are left out. The result is empty if the user may not describe the nodes'
+    settings.
+    """
     try:
         found = admin.transport.try_each(
             nodes, lambda node: admin.configs.state(Resource.broker(node), name, node=node, timeout_s=TIMEOUT_S)

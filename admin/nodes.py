@@ -28,7 +28,10 @@ WARNING_DAYS = 14
 
 @dataclass(frozen=True, slots=True)
 class Service:
-    """`word` is "in service", "drained" or "decommissioned". Nodes of version 0.1 have no host and no rack."""
+    """The service state of a node, with its host and rack.
+
+    `word` is "in service", "drained" or "decommissioned". Nodes of version 0.1 have no host and no rack.
+    """
 
     word: str = "in service"
     host: str | None = None
@@ -37,7 +40,10 @@ class Service:
 
 @dataclass(frozen=True, slots=True)
 class Facts:
-    """What a node says about itself. Empty if it does not respond, or does not know the request."""
+    """The version, certificates and HTTP port that a node reports about itself.
+
+    Empty if it does not respond, or does not know the request.
+    """
 
     version: str | None = None
     certificates: Mapping[str, int] = field(default_factory=dict)  # by use: the Unix time at which it expires
@@ -45,11 +51,11 @@ class Facts:
     http_tls: bool = False
 
     def days_left(self, now: float) -> dict[str, int]:
-        """By use. Negative for a certificate that has expired."""
+        """Return the days until each certificate expires, by its use. Negative for a certificate that has expired."""
         return {use: int((at - now) // DAY_S) for use, at in self.certificates.items()}
 
     def warnings(self, node: int, now: float) -> list[str]:
-        """A sentence for each certificate that expires soon."""
+        """Return a sentence for each certificate that has expired or expires soon."""
         return [
             f"the certificate of node {node} for {use} {'expires' if days >= 0 else 'expired'} on "
             + time.strftime("%Y-%m-%d", time.gmtime(self.certificates[use]))
@@ -59,13 +65,13 @@ class Facts:
 
 
 class Nodes:
-    """Each method raises AdminError."""
+    """Lists nodes, and drains, decommissions or unregisters them. Each method raises AdminError."""
 
     def __init__(self, transport: Transport, topics: Topics, configs: Configs) -> None:
         self._transport, self._topics, self._configs = transport, topics, configs
 
     def all(self) -> dict[int, Broker]:
-        """The registered brokers by id. Fenced ones are missing before Kafka 4.0, and if the user may not see them."""
+        """Return the registered brokers by id. Fenced ones are missing before Kafka 4.0, and if the user may not see them."""
         try:
             body = {"endpoint_type": 1, "include_fenced_brokers": True}
             found = self._transport.request(ApiKey.DESCRIBE_CLUSTER, body, versions=range(2, 100)).brokers
@@ -80,7 +86,10 @@ class Nodes:
         return dict(sorted(brokers.items()))
 
     def facts(self, node: Node = None) -> Facts:
-        """Those of a node, or of the first one that responds at the client's addresses. Never raises, and waits briefly."""
+        """Return the facts of a node, or of the first one that responds at the client's addresses.
+
+        It waits only briefly, and returns empty facts instead of raising an error.
+        """
         try:
             found = self._configs.state(ALL_BROKERS, FACTS, node=node, timeout_s=FACTS_TIMEOUT_S) or {}
         except AdminError:
@@ -89,12 +98,12 @@ class Nodes:
         return Facts(found.get("version"), found.get("certificates", {}), http.get("port"), http.get("tls", False))
 
     def facts_of_each(self, nodes: Iterable[int]) -> dict[int, Facts]:
-        """The same for several nodes at once."""
+        """Return the facts of several nodes, requested in parallel."""
         ids = list(nodes)
         return dict(zip(ids, in_parallel(self.facts, ids), strict=True))
 
     def services(self) -> dict[int, Service]:
-        """By node. One that is missing has the defaults of `Service`."""
+        """Return the service state, host and rack of each node. A node that is missing has the defaults of `Service`."""
         values = values_of(self._configs.describe(ALL_BROKERS, [DRAINED, DECOMMISSIONED, PLACES]))
         places = {int(node): place for node, place in (state_in(values, PLACES) or {}).items()}
         lists = ((DRAINED, "drained"), (DECOMMISSIONED, "decommissioned"))
@@ -105,7 +114,7 @@ class Nodes:
         }
 
     def on_probation(self) -> dict[int, str]:
-        """The nodes that count as slow, each with the evidence as a sentence. Empty if the user may not see them."""
+        """Return the nodes that count as slow, each with the evidence as a sentence. Empty if the user may not see them."""
         found = if_permitted(lambda: self._configs.describe(ALL_BROKERS, [PROBATIONS])) or {}
         slow = state_in(values_of(found), PROBATIONS) or {}
         return {int(node): evidence for node, evidence in slow.items()}
@@ -123,7 +132,7 @@ class Nodes:
         self._configs.alter(ALL_BROKERS, [Change(key, Operation.SUBTRACT, str(node)) for key in (DRAINED, DECOMMISSIONED)])
 
     def unregister(self, node: int) -> None:
-        """Forget a broker. `evacuation.remove` first checks that it has stopped and has no replicas."""
+        """Remove the registration of a broker. `evacuation.remove` first checks that it has stopped and has no replicas."""
         self._transport.change(
             lambda: checked(self._transport.send(ApiKey.UNREGISTER_BROKER, {"broker_id": node}), f"node {node}"),
             ErrorCode.broker_id_not_registered,

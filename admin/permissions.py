@@ -12,7 +12,7 @@ USER = 101  # a kind of coordinator that only quorumlog has
 
 
 def check_topics(admin: Admin, names: Iterable[str], operation: Operation) -> None:
-    """Raises AdminError. A topic that does not exist passes."""
+    """Raise AdminError if the user may not perform the operation on one of the topics. A missing topic passes."""
     named = [{"name": name} for name in sorted(set(names))]
     body = {"topics": named, "allow_auto_topic_creation": False, "include_topic_authorized_operations": True}
     for one in admin.transport.request(ApiKey.METADATA, body).topics:
@@ -22,7 +22,10 @@ def check_topics(admin: Admin, names: Iterable[str], operation: Operation) -> No
 
 
 def check_group(admin: Admin, group: str) -> None:
-    """Raises AdminError. A heartbeat without a member changes nothing, and each node checks its permission first."""
+    """Raise AdminError if the user may not read the group.
+
+    It sends a heartbeat without a member. That changes nothing, and each node checks the permission first.
+    """
     body = {"group_id": group, "generation_id": -1, "member_id": ""}
     response = admin.transport.persist(lambda: admin.transport.send(ApiKey.HEARTBEAT, body))
     if response.error_code == ErrorCode.group_authorization_failed:

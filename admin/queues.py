@@ -33,6 +33,8 @@ Values = Mapping[str, str | float]
 
 @dataclass(frozen=True, slots=True)
 class RunningJob:
+    """A job that a worker has locked, with the age of the lock."""
+
     partition: int
     offset: int
     member: str
@@ -41,7 +43,9 @@ class RunningJob:
 
 @dataclass(frozen=True, slots=True)
 class Queue:
-    """The jobs by their state. `waiting` is None if a leader does not respond. `locks` has the oldest of each partition.
+    """The settings of a queue, and the numbers of its jobs in each state.
+
+    `waiting` is None if a leader does not respond. `locks` has the oldest running jobs of each partition.
 
     `accepted`, `dead`, `expired` and `deleted` (by retention) count since the group's last reset. A replay lowers none of them.
     `deleted` is an upper bound: it counts offsets, which include transaction markers and the entries of delayed jobs.
@@ -65,12 +69,15 @@ class Queue:
 
 
 def is_queue(settings: Mapping[str, str]) -> bool:
-    """Whether a group has the settings that distinguish a queue."""
+    """Return whether a group has the settings that distinguish a queue."""
     return settings.get("share.assignor") == "all" and settings.get(MEMBER_LOCKS_MAX, "-1") != "-1"
 
 
 def check_group_settings(configs: Configs, group: str, settings: Mapping[str, str | float | None]) -> None:
-    """Raises Refused, which names the nodes' setting if that limits the attempts."""
+    """Validate the settings of a share group without changing them.
+
+    Raises Refused. If a setting of the nodes limits the attempts, the message names it.
+    """
     try:
         configs.alter(Resource.group(group), settings, validate_only=True)
     except Refused as error:
@@ -80,7 +87,7 @@ def check_group_settings(configs: Configs, group: str, settings: Mapping[str, st
 
 
 class Queues:
-    """Each method raises AdminError."""
+    """Creates, describes and deletes job queues. Each method raises AdminError."""
 
     def __init__(self, transport: Transport, topics: Topics, configs: Configs) -> None:
         self._transport, self._topics, self._configs = transport, topics, configs
@@ -148,11 +155,11 @@ class Queues:
         return letters
 
     def all(self) -> list[Queue]:
-        """Those that the user may describe, in the order of their names."""
+        """Return the queues that the user may describe, in the order of their names."""
         return in_parallel(self.describe, self._names())
 
     def describe(self, name: str) -> Queue:
-        """Raises NotFound, with a similar name if there is one."""
+        """Return the settings and the job counts of a queue. Raises NotFound, with a similar name if there is one."""
         settings, group = self._settings(name), self._groups.find(name)
         unfinished = self._shares.unfinished(name).get(name)
         parts = [one for one in self._shares.deliveries(name) if one.topic == name] if group else []
@@ -198,7 +205,10 @@ class Queues:
         self._configs.alter(resource, dict.fromkeys(self._configs.describe(resource)))
 
     def _dead_letter_topic(self, name: str, tenant_prefix: str) -> str:
-        """Most users may not read the nodes' prefix for dead-letter topics, but the refusal of another name contains it."""
+        """Return the name for the queue's dead-letter topic.
+
+        Most users may not read the nodes' prefix for dead-letter topics, but the refusal of another name contains it.
+        """
         rest = name.removeprefix(tenant_prefix)
         usual = f"{tenant_prefix}dlq.{rest}"
         try:
@@ -211,6 +221,7 @@ class Queues:
         return usual
 
     def _check_topic(self, name: str, partitions: int, wanted: Values) -> None:
+        """Check that the topic can be created, or exists with the wanted partitions and settings."""
         try:
             if self._topics.find(name) is None:
                 self._topics.check_create(name, partitions=partitions, configs=wanted)
@@ -222,7 +233,7 @@ class Queues:
         _check_same(Resource.topic(name), held, {"partitions": partitions, **wanted})
 
     def _check_room(self, name: str, letters: str, partitions: int, configs: Values) -> None:
-        """The cluster validates each topic alone, but a limit of partitions must have room for both."""
+        """Check that a limit of partitions has room for both topics of a new queue. The cluster validates each alone."""
         if self._topics.metadata([name, letters]).topics:
             return
         try:
@@ -233,6 +244,7 @@ class Queues:
                 raise Refused(error.code, reason) from None
 
     def _check_group(self, name: str, letters: str, wanted: Values) -> None:
+        """Check that the queue's group is new, or is a share group with the wanted settings."""
         group, held = self._groups.find(name), self._configs.describe(Resource.group(name))
         if group is not None and group.type != SHARE:
             raise InvalidInput(f"a queue has the name of its share group, and {name!r} is a consumer group")
@@ -242,7 +254,7 @@ class Queues:
             _check_same(Resource.group(name), values_of(held), wanted)
 
     def _store_positions(self, name: str) -> None:
-        """The group then exists, and has a lag, before a worker runs."""
+        """Store start offsets for the queue's share group, so that it exists and has a lag before a worker runs."""
         places, held = self._topics.describe(name).places(), self._shares.starts([name])[name]
         try:
             if missing := {place: 0 for place in places if place not in held}:
@@ -252,6 +264,7 @@ class Queues:
                 raise next(iter(failure.errors.values())) from None
 
     def _settings(self, name: str) -> dict[str, str]:
+        """Return the settings of the queue's group. Raises NotFound if it is not a queue."""
         if not is_queue(settings := values_of(self._configs.describe(Resource.group(name)))):
             raise NotFound(unknown("queue", name, self._names()))
         return settings
@@ -265,6 +278,7 @@ class Queues:
 
 
 def _check_same(resource: Resource, held: Mapping[str, str], wanted: Values) -> None:
+    """Raise InvalidInput if a resource's current settings differ from the wanted ones."""
     texts = {key: as_text(value) for key, value in wanted.items()}
     if others := {key: text for key, text in texts.items() if held.get(key) != text}:
         differences = "; ".join(f"{key} is {held.get(key) or 'empty'}, not {text}" for key, text in others.items())

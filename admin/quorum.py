@@ -40,13 +40,13 @@ class Member:
 
 
 class Quorum:
-    """Each method raises AdminError."""
+    """Describes the metadata quorum, and adds, removes and readdresses its voters. Each method raises AdminError."""
 
     def __init__(self, transport: Transport) -> None:
         self._transport = transport
 
     def response(self) -> Struct:
-        """The response to DescribeQuorum as it is, for a bug report."""
+        """Return the raw response to DescribeQuorum, for a bug report."""
 
         def attempt() -> Struct:
             response = checked(self._transport.send(ApiKey.DESCRIBE_QUORUM, QUORUM), "the quorum")
@@ -56,11 +56,11 @@ class Quorum:
         return self._transport.persist(attempt)
 
     def members(self) -> list[Member]:
-        """The voters and the other nodes, by id."""
+        """Return the voters, learners and observers, in the order of their ids."""
         return members_of(self.response(), self._transport.persist(lambda: read_metadata(self._transport, ())).brokers)
 
     def voters(self) -> list[int]:
-        """Their ids, including those that do not count for now."""
+        """Return the ids of the voters, including those that do not count for now because their disk was replaced."""
         return voters_of(self.members())
 
     def add(self, node: int, observer: Observer = SILENT, *, timeout_s: float = COPY_S, start_s: float = START_S) -> None:
@@ -91,7 +91,7 @@ class Quorum:
             raise error
 
     def update(self, node: int, address: str) -> None:
-        """Give a voter another address for the other nodes. It must respond there already."""
+        """Change the address at which the other nodes reach a voter. The voter must respond there already."""
         if (place := split_address(address)) is None:
             raise InvalidInput(f"the address is {address!r}; expected HOST:PORT")
         body = {
@@ -112,7 +112,10 @@ class Quorum:
             raise Refused(code, reasons.get(code))
 
     def _wait_for_learner(self, node: int, deadline: float, observer: Observer) -> None:
-        """It may have just started. A request to add it would block other changes of the voters meanwhile."""
+        """Wait until the node copies the metadata log. Raises AdminError after the deadline.
+
+        The node may have just started. A request to add it would block other changes of the voters meanwhile.
+        """
         said = ""
         while (reason := why_no_learner(self.members(), node)) is not None:
             if time.monotonic() > deadline:
@@ -124,7 +127,10 @@ class Quorum:
 
 
 def members_of(response: Struct, in_service: Iterable[int]) -> list[Member]:
-    """In the response, `nodes` has all configured voters, and those that do not count are observers."""
+    """Build the members of the quorum from a response to DescribeQuorum.
+
+    In the response, `nodes` has all configured voters. A voter that does not count is listed among the observers.
+    """
     (partition,) = response.topics[0].partitions
     listeners_by_voter = {one.node_id: one.listeners for one in response.nodes}
     counted, up = {one.replica_id for one in partition.current_voters}, {*in_service, partition.leader_id}
@@ -154,25 +160,25 @@ def members_of(response: Struct, in_service: Iterable[int]) -> list[Member]:
 
 
 def voters_of(members: Iterable[Member]) -> list[int]:
-    """The ids of the voters, including those that do not count for now."""
+    """Return the ids of the voters, including those that do not count for now."""
     return [one.id for one in members if one.role in ("leader", "voter", "uncounted")]
 
 
 def require_voter(node: int, voters: Sequence[int]) -> None:
-    """Raises NotFound."""
+    """Raise NotFound unless the node is one of the voters."""
     if node not in voters:
         raise NotFound(f"node {node} is no voter; the voters are {ids_text(voters)}")
 
 
 def tolerance(count: int) -> str:
-    """What a quorum of so many voters survives."""
+    """Return a phrase that says how many of `count` voters can fail."""
     failures = (count - 1) // 2
     sentence = "none can fail" if not failures else f"{failures} can fail"
     return sentence if count % 2 else f"{sentence}, as with {count - 1}: use an odd number"
 
 
 def present_tolerance(members: Sequence[Member]) -> str:
-    """How many of the voters can fail, after those that are down or do not count."""
+    """Return a phrase that says how many voters can still fail, besides those that are down or do not count."""
     voters = voters_of(members)
     missing = [one.id for one in members if one.id in voters and (one.state != "up" or one.role == "uncounted")]
     if not missing:
@@ -182,7 +188,7 @@ def present_tolerance(members: Sequence[Member]) -> str:
 
 
 def why_no_learner(members: Sequence[Member], node: int) -> str | None:
-    """Why the node cannot become a voter. None if it copies the metadata log, or has it."""
+    """Return the reason why the node cannot become a voter, or None if it copies or has the metadata log."""
     member = next((one for one in members if one.id == node), None)
     if member is None:
         return f"there is no node {node}; there are {ids_text(one.id for one in members)}"

@@ -1,4 +1,4 @@
-"""How much users, clients and addresses may use (KIP-546): `Admin.quotas`."""
+"""Quotas of users, clients and addresses (KIP-546): `Admin.quotas`."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -33,13 +33,13 @@ class Limit:
 
 
 class Quotas:
-    """Each method raises AdminError."""
+    """Reads and changes the quotas of users, clients and addresses. Each method raises AdminError."""
 
     def __init__(self, transport: Transport) -> None:
         self._transport = transport
 
     def describe(self, entity: Entity | None = None, *, strict: bool = False) -> list[Limit]:
-        """All quotas, or those of an entity. Unless `strict` is set, also those of entities with further parts."""
+        """Return all quotas, or those of an entity. Unless `strict` is set, also those of entities with further parts."""
         components = [
             {"entity_type": kind, "match_type": DEFAULT if name is None else EXACT, "match": name}
             for kind, name in (entity or {}).items()
@@ -63,7 +63,7 @@ class Quotas:
 
 
 def value_of(key: str, text: str) -> float:
-    """A quota as people write it: 10MB/s, 50%. Raises InvalidInput."""
+    """Parse the value of a quota, such as 10MB/s or 50%. Raises InvalidInput."""
     if key not in KEYS:
         raise InvalidInput(unknown("quota", key, KEYS))
     if key in BYTE_RATES:
@@ -75,13 +75,13 @@ def value_of(key: str, text: str) -> float:
 
 
 def as_node_knows(entity: Entity) -> Entity:
-    """`User:alice`, as ACLs write it, is the user alice. An address has one spelling."""
+    """Normalize the names of an entity to the node's spelling: `User:alice` becomes `alice`, and an IP is canonical."""
     user, ip = entity.get("user"), entity.get("ip")
     return {**entity, **({"user": user.removeprefix("User:")} if user else {}), **({"ip": address_of(ip) or ip} if ip else {})}
 
 
 def misspelling(entity: Entity) -> str | None:
-    """What is wrong with a name that hardly any client has."""
+    """Return a message if a name of the entity looks like a mistake, such as a wildcard, and otherwise None."""
     checks = {"user": spelling.of_user, "client-id": spelling.of_name, "ip": spelling.of_address}
     for kind, name in entity.items():
         if name in ("*", "<default>", EACH):

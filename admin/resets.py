@@ -18,18 +18,22 @@ TIMESTAMP_MS_MIN = 10**12  # the year 2001
 
 
 def offsets_of(admin: Admin, group: str) -> Offsets:
-    """The committed offsets of a consumer group, or the start offsets of a share group."""
+    """Return the committed offsets of a consumer group, or the start offsets of a share group."""
     return admin.groups.offsets(group) or {place: one.offset for place, one in admin.shares.starts([group])[group].items()}
 
 
 def set_offsets(admin: Admin, group: str, new: Offsets, *, is_share: bool = False) -> None:
-    """`is_share` decides the type of a group that does not exist yet."""
+    """Set the offsets of a consumer group or a share group. `is_share` decides the type of a group that does not exist yet."""
     found = admin.groups.find(group)
     (admin.shares.reset if is_share or (found is not None and found.type == SHARE) else admin.groups.commit)(group, new)
 
 
 def places_to_reset(admin: Admin, targets: Iterable[tuple[str, Iterable[int]]], committed: Offsets) -> list[TopicPartition]:
-    """The partitions of topics, in order: all of a topic without numbers. Without topics, those with a committed offset."""
+    """Return the partitions that a reset applies to, in order.
+
+    A target without partition numbers selects its whole topic. Without targets, the partitions with a committed offset are
+    selected.
+    """
     chosen = {place for topic, numbers in targets for place in admin.topics.describe(topic).places(numbers)}
     return sorted(chosen or committed)
 
@@ -51,7 +55,7 @@ def apply_reset(admin: Admin, group: str, new: Offsets, before: Offsets) -> None
 def plan_reset(
     admin: Admin, wanted: Goal, places: Sequence[TopicPartition], committed: Offsets, now_ms: int, logs: Logs | None = None
 ) -> Offsets:
-    """The offsets for `set_offsets`. `logs` saves requests. Raises AdminError."""
+    """Compute the offsets of a reset, for `set_offsets`. Passing `logs` saves requests. Raises AdminError."""
     logs = logs or logs_to_reset(admin, places)
     return new_offsets(
         wanted,
@@ -74,7 +78,7 @@ def new_offsets(
     at_time: Callable[[int], Mapping[TopicPartition, int | None]],
     now_ms: int,
 ) -> Offsets:
-    """The offset for each partition, never outside its log. Raises InvalidInput."""
+    """Compute each partition's offset for the wanted position, clamped to the range of its log. Raises InvalidInput."""
     found: Mapping[TopicPartition, int | None]
     match wanted:
         case Earliest():
@@ -98,7 +102,7 @@ def new_offsets(
 
 
 def logs_to_reset(admin: Admin, places: Sequence[TopicPartition]) -> Logs:
-    """Raises Unavailable unless all these partitions respond."""
+    """Read the start and end offsets of the partitions. Raises Unavailable unless all these partitions respond."""
     logs = read_logs(admin, places)
     if missing := _missing(places, logs.ends):
         raise Unavailable(f"no offsets are available for {missing}; see `quorumlog cluster health`")
@@ -106,4 +110,5 @@ def logs_to_reset(admin: Admin, places: Sequence[TopicPartition]) -> Logs:
 
 
 def _missing(places: Sequence[TopicPartition], known: Offsets) -> str:
+    """Return the names of the first few partitions that have no offset, separated by commas."""
     return ", ".join([f"{topic}-{number}" for topic, number in places if (topic, number) not in known][:NAMED_MAX])

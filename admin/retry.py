@@ -1,4 +1,4 @@
-"""The one policy of retries: errors that may pass are retried until the deadline of the outermost call.
+"""The one policy of retries: transient errors are retried until the deadline of the outermost call.
 
 Programs that never give up, and wait in a loop of their own, take their pauses from `pause_after`.
 """
@@ -20,7 +20,10 @@ def is_retriable(error: BaseException) -> bool:
 
 
 def persist(attempt: Callable[[], Result], timeout_s: float, may_pass: Callable[[BaseException], bool] = is_retriable) -> Result:
-    """The result of the first attempt that succeeds. Raises an error that cannot pass at once, and else the last one."""
+    """Retry `attempt` with backoff until it succeeds, and return its result.
+
+    An error that `may_pass` rejects is raised at once. After the timeout, the last error is raised.
+    """
     with _within(timeout_s) as deadline:
         try:
             return attempt()
@@ -40,7 +43,7 @@ def persist(attempt: Callable[[], Result], timeout_s: float, may_pass: Callable[
 
 
 def poll(observe: Callable[[], Result], is_done: Callable[[Result], bool], *, timeout_s: float, pause_s: float) -> Result:
-    """The first observation that is done, or else the last one before the timeout."""
+    """Call `observe` until `is_done` accepts its result or the timeout expires, and return the last result."""
     if timeout_s < pause_s:
         return observe()
     import tenacity
@@ -55,7 +58,7 @@ def poll(observe: Callable[[], Result], is_done: Callable[[Result], bool], *, ti
 
 
 def pause_after(failures: int, *, first_s: float, max_s: float) -> float:
-    """The pause after so many failures in a row, counted from one. It doubles up to `max_s`."""
+    """Return the seconds to pause after `failures` failures in a row: `first_s` after one, doubling up to `max_s`."""
     import tenacity
 
     state = tenacity.RetryCallState(tenacity.Retrying(), None, (), {})
@@ -65,6 +68,7 @@ def pause_after(failures: int, *, first_s: float, max_s: float) -> float:
 
 @contextmanager
 def _within(timeout_s: float) -> Iterator[float]:
+    """Set and yield the deadline of a call, which is never later than that of an enclosing call."""
     deadline, outer = time.monotonic() + timeout_s, _deadline.get()
     deadline = deadline if outer is None else min(deadline, outer)
     token = _deadline.set(deadline)

@@ -27,7 +27,10 @@ NO_SHARE_GROUP = (ErrorCode.group_id_not_found, ErrorCode.unsupported_version)
 
 
 class Start(NamedTuple):
-    """The first offset that is not finished, and the number of such offsets. `lag` is None if the leader does not respond."""
+    """A share group's position in a partition: the first unfinished offset, and the number of unfinished offsets.
+
+    `lag` is None if the leader does not respond.
+    """
 
     offset: int
     lag: int | None
@@ -35,6 +38,8 @@ class Start(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Lock:
+    """A member's lock on the record at an offset, with its age."""
+
     offset: int
     member: str
     age_s: float
@@ -42,7 +47,10 @@ class Lock:
 
 @dataclass(frozen=True, slots=True)
 class BlockingKey:
-    """`waiting` records wait for the one at `offset`. `key` has at most 79 bytes, and is None without READ for its topic."""
+    """A key whose unfinished record at `offset` holds back `waiting` later records.
+
+    `key` has at most 79 bytes, and is None if the user lacks READ for the topic.
+    """
 
     key: str | None
     offset: int
@@ -53,7 +61,9 @@ class BlockingKey:
 
 @dataclass(frozen=True, slots=True)
 class Deliveries:
-    """The records of one partition by their state. `expired` and `failed` count since the last reset.
+    """The numbers of a share group's records in one partition, by their delivery state.
+
+    `expired` and `failed` count since the last reset.
 
     `limit_reached` names the setting that holds further records back.
     """
@@ -81,13 +91,16 @@ class Deliveries:
 
 
 class Shares:
-    """Each method raises AdminError; those about several groups or partitions raise PartialFailure."""
+    """Reads and changes the positions of share groups, and inspects and releases their deliveries.
+
+    Each method raises AdminError; those about several groups or partitions raise PartialFailure.
+    """
 
     def __init__(self, transport: Transport) -> None:
         self._transport = transport
 
     def starts(self, groups: Iterable[str]) -> dict[str, dict[TopicPartition, Start]]:
-        """Where each group is in the partitions that it has begun to read. Empty for a group that is no share group."""
+        """Return each group's position in the partitions that it has begun to read. Empty for a group that is no share group."""
 
         def send(node: Node, ids: list[str]) -> dict[str, dict[TopicPartition, Start] | AdminError]:
             if self._transport.version_of(ApiKey.DESCRIBE_SHARE_GROUP_OFFSETS, node=node) is None:
@@ -99,7 +112,10 @@ class Shares:
         return self._transport.scatter(groups, send, self._transport.coordinators)
 
     def reset(self, group: str, offsets: Mapping[TopicPartition, int]) -> None:
-        """Let a group without members deliver everything from these offsets on. A group that does not exist is created."""
+        """Reset a share group without members, so that everything from these offsets on is delivered.
+
+        A group that does not exist is created.
+        """
         topics = [
             {
                 "topic_name": name,
@@ -120,15 +136,21 @@ class Shares:
         check_all({one.topic_name: error_in(one, f"topic {one.topic_name!r}") for one in results})
 
     def deliveries(self, group: str) -> list[Deliveries]:
-        """Empty with Apache Kafka, and without the permission DESCRIBE_CONFIGS for the group."""
+        """Return the delivery states of a share group, for each partition.
+
+        Empty with Apache Kafka, and without the permission DESCRIBE_CONFIGS for the group.
+        """
         return [_deliveries(one) for one in self._report(group, DELIVERIES) or ()]
 
     def unfinished(self, group: str) -> dict[str, int | None]:
-        """The records, not offsets, by topic; None if a leader does not respond. Empty in the same cases as `deliveries`."""
+        """Return the number of a group's unfinished records by topic, or None for a topic whose leader does not respond.
+
+        It counts records, not offsets. The result is empty in the same cases as that of `deliveries`.
+        """
         return self._report(group, reports.UNFINISHED.name) or {}
 
     def settings(self, groups: Iterable[str]) -> dict[str, dict[str, str]]:
-        """The values of the settings of each group. Groups whose settings the cluster refuses to describe are left out."""
+        """Return the values of the settings of each group. Groups whose settings the cluster refuses to describe are left out."""
         found, errors = partly(lambda: Configs(self._transport).describe_all(map(Resource.group, groups)))
         for error in errors.values():
             if error.is_retriable:
@@ -144,12 +166,15 @@ class Shares:
         self._intervene(group, replayer(number), place, offsets, RELEASE)
 
     def _report(self, group: str, name: str) -> Any:
+        """Read a report about a group from its coordinator. Return None if it is absent, or the user may not read it."""
+
         def attempt(node: Node) -> Any:
             return if_permitted(lambda: Configs(self._transport).state(Resource.group(group), name, node=node))
 
         return self._transport.at_coordinator(group, attempt)
 
     def _intervene(self, group: str, member: str, place: TopicPartition, offsets: Iterable[int], kind: int) -> None:
+        """Acknowledge offsets at the partition's leader under a special member id, without joining the group."""
         batches = [{"first_offset": one, "last_offset": one, "acknowledge_types": [kind]} for one in sorted(set(offsets))]
         partitions = [{"partition_index": place.partition, "acknowledgement_batches": batches}]
         topics = [{"topic_id": Topics(self._transport).describe(place.topic).id, "partitions": partitions}]
@@ -162,6 +187,8 @@ class Shares:
         self._transport.scatter([place], send, partial(leaders, self._transport))
 
     def _change(self, api: ApiKey, group: str, topics: Sequence[Mapping[str, object]]) -> Sequence[Struct]:
+        """Send a change of a group's offsets to its coordinator, and return the result for each topic."""
+
         def attempt(node: Node) -> Struct:
             return checked(self._transport.send(api, {"group_id": group, "topics": topics}, node=node), f"share group {group!r}")
 

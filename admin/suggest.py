@@ -1,4 +1,4 @@
-"""Names that somebody may have meant."""
+"""Error messages for unknown names, which suggest the most similar existing name."""
 
 from collections.abc import Collection, Iterable
 
@@ -10,19 +10,19 @@ LISTS["subject"] = "`quorumlog schema list` shows those that exist"
 
 
 def unknown(kind: str, name: str, known: Iterable[str]) -> str:
-    """The sentence for a name that does not exist, with the one that is most like it."""
+    """Return the message for a name that does not exist, with the most similar known name as a hint."""
     hint = _nearest(name, known) or LISTS.get(kind)
     return f"there is no {kind} {name!r}{f'; {hint}' if hint else ''}"
 
 
 def no_such_setting(kind: str, name: str, known: Collection[str]) -> str:
-    """The same for a setting of a topic, a broker or a group."""
+    """Return the message for an unknown setting of a topic, broker or group, with the most similar name as a hint."""
     hint = _nearest(name, known)
     return f"{kind}s have no setting {name!r}{f'; {hint}' if hint else ''}"
 
 
 def refuse_unknown(kind: str, given: Iterable[str], known: Collection[str]) -> None:
-    """Raises InvalidInput for the first of the given settings that is not known. Its details list all names."""
+    """Raise InvalidInput for the first of the given settings that is not known. The error's details list all names."""
     for name in given:
         if known and name not in known:
             names = [f"  {one}" for one in sorted(known)]
@@ -30,6 +30,7 @@ def refuse_unknown(kind: str, given: Iterable[str], known: Collection[str]) -> N
 
 
 def _nearest(name: str, known: Iterable[str]) -> str | None:
+    """Return a "did you mean" hint with the most similar known name, or None."""
     import difflib  # only errors need it
 
     return next((f"did you mean {one!r}?" for one in difflib.get_close_matches(name, sorted(known), n=1)), None)

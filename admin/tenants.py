@@ -40,7 +40,10 @@ Values = Mapping[str, str | None]  # None removes one
 
 @dataclass(frozen=True, slots=True)
 class Tenant:
-    """`usage` is None until the node has measured a new tenant."""
+    """A team that shares the cluster, with its prefix of names, its users and its limits.
+
+    `usage` is None until the node has measured a new tenant.
+    """
 
     name: str
     prefix: str
@@ -51,7 +54,10 @@ class Tenant:
 
 
 class Tenants:
-    """Each method raises AdminError. The user of a tenant sees only its own."""
+    """Creates, describes, changes and deletes tenants.
+
+    Each method raises AdminError. A user of a tenant sees only that tenant.
+    """
 
     def __init__(self, transport: Transport, topics: Topics, configs: Configs) -> None:
         self._transport, self._topics, self._configs = transport, topics, configs
@@ -64,7 +70,7 @@ class Tenants:
         return self._described(self.names())
 
     def visible(self) -> list[Tenant]:
-        """As `all`, but none if the cluster is no quorumlog, or if the client may not see any."""
+        """Return all tenants, or an empty list if the cluster is not quorumlog or the client may not see any."""
         try:
             return self.all()
         except AdminError as error:
@@ -87,7 +93,7 @@ class Tenants:
         defaults: Values | None = None,
         validate_only: bool = False,
     ) -> None:
-        """The default prefix is the name and a dot. Topics that have the prefix already become the tenant's."""
+        """Create a tenant. The default prefix is the name and a dot. Topics that have the prefix already become the tenant's."""
         if name in self.names():
             raise InvalidInput(f"the tenant {name!r} exists already")
         changes = _changes(users, (), limits or {}, defaults or {})
@@ -104,7 +110,7 @@ class Tenants:
         defaults: Values | None = None,
         validate_only: bool = False,
     ) -> None:
-        """Make all changes or none."""
+        """Change the users, limits and topic defaults of a tenant. Either all changes are made, or none."""
         held = self.describe(name)
         if strangers := [user for user in map(user_name, removed_users) if user not in held.users]:
             raise InvalidInput(f"{strangers[0]!r} is no user of the tenant {name!r}")
@@ -112,11 +118,12 @@ class Tenants:
         self._configs.alter(_resource(name), changes, validate_only=validate_only)
 
     def delete(self, name: str) -> None:
-        """Its topics, groups, subjects and users stay. From now on, only ACLs and quotas apply to them."""
+        """Delete a tenant. Its topics, groups, subjects and users stay. From now on, only ACLs and quotas apply to them."""
         self.describe(name)
         self._configs.alter(_resource(name), dict.fromkeys(self._configs.describe(_resource(name))))
 
     def topics(self, tenant: Tenant) -> list[str]:
+        """Return the sorted names of the topics that have the tenant's prefix."""
         return sorted(topic for topic in self._topics.metadata().topics if topic.startswith(tenant.prefix))
 
     def _described(self, names: Sequence[str]) -> list[Tenant]:
@@ -127,19 +134,19 @@ class Tenants:
 
 
 def tenant_of(name: str, values: Mapping[str, str], usage: Usage | None = None) -> Tenant:
-    """From its settings, as the cluster stores them."""
+    """Build a tenant from its settings, as the cluster stores them."""
     users = [key.removeprefix(stored.USER) for key in values if key.startswith(stored.USER)]
     defaults = {key: values[_key_of_default(key)] for key in DEFAULTS if _key_of_default(key) in values}
     return Tenant(name, values[stored.PREFIX], users, {key: values[key] for key in LIMITS if key in values}, defaults, usage)
 
 
 def settings_of(tenant: Tenant) -> dict[str, str | None]:
-    """The reverse of `tenant_of`."""
+    """Return the settings in which the cluster stores a tenant. This is the reverse of `tenant_of`."""
     return {stored.PREFIX: tenant.prefix} | _changes(tenant.users, (), tenant.limits, tenant.defaults)
 
 
 def limit_value(key: str, text: str) -> str:
-    """A limit as people write it: 7d, 50GB, 10MB/s, 25%. Raises InvalidInput."""
+    """Convert a limit such as 7d, 50GB, 10MB/s or 25% to the number that its setting stores. Raises InvalidInput."""
     if key == stored.RETENTION_MAX and not text.strip().isdecimal():
         return str(duration_ms(text))
     if key == stored.STORED_MAX:
@@ -148,18 +155,19 @@ def limit_value(key: str, text: str) -> str:
 
 
 def limit_text(key: str, value: str) -> str:
-    """For people."""
+    """Format the stored value of a limit for display, with units for sizes and byte rates."""
     if key == stored.STORED_MAX:
         return size_text(int(value))
     return f"{size_text(int(value))}/s" if key in BYTE_RATES else value
 
 
 def user_name(text: str) -> str:
-    """`User:alice`, as ACLs write it, is the user alice."""
+    """Return the user name of a principal: `alice` for `User:alice`."""
     return text.removeprefix("User:")
 
 
 def _changes(added: Collection[str], removed: Collection[str], limits: Values, defaults: Values) -> dict[str, str | None]:
+    """Translate added and removed users, limits and defaults into changes of a tenant's settings."""
     for kind, keys, known in (("limit", limits, LIMITS), ("default", defaults, DEFAULTS)):
         if strangers := [key for key in keys if key not in known]:
             raise InvalidInput(unknown(kind, strangers[0], known))

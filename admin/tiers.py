@@ -23,7 +23,7 @@ UNUSED = {  # no failures: a cluster passes through these states while its nodes
 
 @dataclass(frozen=True, slots=True)
 class TopicTiers:
-    """The sums over a topic's leaders, and the greatest `lag_ms`."""
+    """The tiered storage of one topic: the bytes summed over its leaders, and the greatest upload lag `lag_ms`."""
 
     local_bytes: int
     remote_bytes: int
@@ -33,6 +33,7 @@ class TopicTiers:
 
     @classmethod
     def of(cls, tiers: Iterable[Tier]) -> Self | None:
+        """Sum up the states of a topic's partitions. Return None if there are none."""
         if not (ones := list(tiers)):
             return None
         sums = (sum(getattr(one, name) for one in ones) for name in ("local_bytes", "remote_bytes", "lag_bytes"))
@@ -42,7 +43,10 @@ class TopicTiers:
 
 
 def read_tiers(admin: Admin, topic: str) -> dict[int, Tier]:
-    """By partition, for a tiered topic; those whose leader does not respond are missing. Raises AdminError."""
+    """Return the tiering state of each partition of a topic, as its leader reports it.
+
+    Partitions whose leader does not respond are missing. Raises AdminError.
+    """
     found = admin.transport.try_each(
         admin.metadata(()).brokers, lambda node: admin.configs.state(Resource.topic(topic), STATE, node=node)
     )
@@ -51,11 +55,12 @@ def read_tiers(admin: Admin, topic: str) -> dict[int, Tier]:
 
 
 def lag_text(lag_bytes: int, lag_ms: int) -> str:
+    """Format an upload lag as its size and age, or as "none"."""
     return f"{size_text(lag_bytes)}, {age(lag_ms / 1000)}" if lag_bytes else "none"
 
 
 def store_problems(admin: Admin, nodes: Iterable[int]) -> tuple[dict[int, str], dict[int, str]]:
-    """The errors of the nodes that cannot use the object store, and warnings about those that do not use it yet.
+    """Return the errors of the nodes that cannot use the object store, and warnings about those that do not use it yet.
 
     Both are empty if the user may not describe the nodes' settings.
     """
@@ -63,6 +68,7 @@ def store_problems(admin: Admin, nodes: Iterable[int]) -> tuple[dict[int, str], 
 
 
 def problems_in(states: Mapping[int, reports.Store]) -> tuple[dict[int, str], dict[int, str]]:
+    """Extract the errors, and the warnings about an unused object store, from the nodes' reports. Both are by node."""
     failures = {node: one["error"] for node, one in states.items() if one["error"]}
     if all(one["state"] == "off" for one in states.values()):
         return failures, {}
@@ -70,11 +76,15 @@ def problems_in(states: Mapping[int, reports.Store]) -> tuple[dict[int, str], di
 
 
 def store_failures(admin: Admin, nodes: Iterable[int]) -> dict[int, str]:
+    """Return the error of each node that cannot use the object store."""
     return store_problems(admin, nodes)[0]
 
 
 def lost_replica_warnings(admin: Admin, nodes: Iterable[int]) -> list[str]:
-    """About the topics that were restored to too few nodes. Each node knows them all."""
+    """Return a warning about the topics that lost replicas in a restore to too few nodes, if there are any.
+
+    One node is asked, because each knows them all.
+    """
     found = node_states(admin, sorted(nodes)[:1], reports.LOST_REPLICAS.name).values()
     names = [f"{topic} (it had {count})" for one in found for topic, count in one.items()]
     names.sort(key=lambda name: name.startswith("_"))

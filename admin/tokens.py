@@ -27,7 +27,10 @@ MEANINGS = {
 
 @dataclass(frozen=True, slots=True)
 class Token:
-    """A client logs in with `id` and `password`, which is empty if the user may not see it. Times are Unix milliseconds."""
+    """A delegation token.
+
+    A client logs in with `id` and `password`, which is empty if the user may not see it. Times are Unix milliseconds.
+    """
 
     id: str
     password: str = field(repr=False)
@@ -39,20 +42,23 @@ class Token:
 
 
 class Tokens:
-    """Each method raises AdminError."""
+    """Creates, lists, renews and revokes delegation tokens. Each method raises AdminError."""
 
     def __init__(self, transport: Transport) -> None:
         self._transport = transport
 
     def all(self) -> list[Token]:
-        """Those that the user may describe."""
+        """Return the tokens that the user may describe."""
         return [
             _token(one, [renewer.principal_name for renewer in one.renewers], one.expiry_timestamp, one.max_timestamp)
             for one in self._request(ApiKey.DESCRIBE_DELEGATION_TOKEN, {"owners": None}).tokens
         ]
 
     def create(self, *, owner: str | None = None, renewers: Iterable[str] = (), lifetime_ms: int | None = None) -> Token:
-        """By default the token belongs to the user of this client, and has the longest lifetime that the cluster allows."""
+        """Create a delegation token.
+
+        By default it belongs to the user of this client, and has the longest lifetime that the cluster allows.
+        """
         names = list(renewers)
         body = {
             "owner_principal_type": USER if owner else None,
@@ -75,6 +81,7 @@ class Tokens:
             self._request(ApiKey.EXPIRE_DELEGATION_TOKEN, body)
 
     def _code(self, token_id: str) -> bytes:
+        """Look up the HMAC of a token, by which requests identify it."""
         found = {one.id: one.password for one in self.all()}
         if token_id not in found:
             raise NotFound(unknown("token", token_id, found))

@@ -32,43 +32,49 @@ UNDELETABLE = {  # the response to DeleteRecords has a code, and no message
 
 
 class Watermarks(NamedTuple):
-    """The first offset of a partition, and the one behind its last."""
+    """The first offset of a partition, and the offset after its last record."""
 
     start: int
     end: int
 
 
 class Head(NamedTuple):
-    """The first partitions of a topic, and the number of all."""
+    """The first partitions of a topic, and its total number of partitions."""
 
     partitions: tuple[Partition, ...]
     total: int
 
 
 class Shape(NamedTuple):
-    """The numbers of a new topic. Servers before Kafka 2.4 do not report their defaults."""
+    """The number of partitions and the replication factor of a new topic.
+
+    Servers before Kafka 2.4 do not report their defaults.
+    """
 
     partitions: int | None
     replication_factor: int | None
 
 
 class Topics:
-    """Each method raises AdminError; those about several partitions raise PartialFailure."""
+    """Creates, describes, grows and deletes topics, and looks up their offsets.
+
+    Each method raises AdminError; those about several partitions raise PartialFailure.
+    """
 
     def __init__(self, transport: Transport) -> None:
         self._transport = transport
 
     def metadata(self, names: Iterable[str] | None = None) -> Metadata:
-        """The brokers in service, and these topics or all."""
+        """Return the brokers in service, and the metadata of these topics or of all."""
         listed = None if names is None else list(names)
         return self._transport.persist(lambda: read_metadata(self._transport, listed))
 
     def all(self) -> Mapping[str, Topic]:
-        """Those that the user may describe, by name."""
+        """Return the topics that the user may describe, by name."""
         return self.metadata().topics
 
     def find(self, name: str) -> Topic | None:
-        """None if there is no such topic now."""
+        """Return the metadata of a topic, or None if there is no such topic now."""
         metadata = self.metadata([name])
         error = metadata.errors.get(name)
         if error is not None and not error.is_retriable and error.code is not ErrorCode.invalid_topic_exception:
@@ -76,19 +82,23 @@ class Topics:
         return metadata.topics.get(name)
 
     def describe(self, name: str) -> Topic:
-        """Raises NotFound, with a similar name if there is one."""
+        """Return the metadata of a topic. Raises NotFound, with a similar name if there is one."""
         if (topic := self._awaited(name, lambda _: True, METADATA_LAG_S)) is None:
             raise NotFound(unknown("topic", name, self.all()))
         return topic
 
     def head(self, name: str, limit: int) -> Head:
-        """At most `limit` partitions, and the number of all. For a large topic this is much faster than `describe`."""
+        """Return the first `limit` partitions of a topic, and its total number of partitions.
+
+        For a large topic this is much faster than `describe`.
+        """
         is_paged = self._transport.persist(lambda: self._transport.version_of(ApiKey.DESCRIBE_TOPIC_PARTITIONS)) is not None
         first, has_more = self._page(name, 0, limit) if is_paged else ((), False)
         if not first:
             every = self.describe(name).partitions  # it also explains an error
             return Head(every[:limit], len(every))
-        # No response has the number of partitions, so it is searched for.
+        # No response has the number of partitions, so it is searched for between the bounds `least` and `most`.
+        # With limit 10 and 100 partitions: 80 exists, 648 does not, and bisection from 81 to 648 finds 100.
         least, most = len(first), None if has_more else len(first)
         while most is None or least < most:
             number = least * SEARCH_FACTOR if most is None else (least + most) // 2
@@ -105,7 +115,7 @@ class Topics:
         configs: Mapping[str, str | float] | None = None,
         exist_ok: bool = False,
     ) -> Topic:
-        """Create a topic, and wait until each partition has a leader. The cluster has defaults for the numbers.
+        """Create a topic, and wait until each partition has a leader. Omitted numbers get the cluster's defaults.
 
         With `exist_ok`, a topic that exists is returned as it is, and needs no permission to create it.
         """
@@ -122,7 +132,10 @@ class Topics:
         replication_factor: int | None = None,
         configs: Mapping[str, str | float] | None = None,
     ) -> Shape:
-        """Raises what `create` would raise, and creates nothing. The result has the cluster's defaults for missing numbers."""
+        """Validate the creation of a topic, and return the numbers of partitions and replicas that it would get.
+
+        It raises what `create` would raise, and creates nothing.
+        """
         attempt = partial(self.request_creation, name, partitions, replication_factor, configs or {}, validate_only=True)
         result = self._transport.persist(attempt)
         numbers = (getattr(result, field, CLUSTER_DEFAULT) for field in ("num_partitions", "replication_factor"))
@@ -131,7 +144,7 @@ class Topics:
         )
 
     def default_settings(self) -> dict[str, str | None]:
-        """Those of a topic that has none of its own. It needs the permission to create topics, and creates none."""
+        """Return the settings that a new topic gets by default. It needs the permission to create topics, and creates none."""
         result = self._transport.persist(partial(self.request_creation, f"defaults-{uuid4()}", 1, 1, {}, validate_only=True))
         return {one.name: one.value for one in getattr(result, "configs", None) or ()}
 
@@ -149,11 +162,14 @@ class Topics:
         return self.wait_for_leaders(name, count)
 
     def check_partitions(self, name: str, count: int) -> None:
-        """Raises what `add_partitions` would raise, and changes nothing."""
+        """Validate an increase of the partitions to `count`: raise what `add_partitions` would raise, but change nothing."""
         self._transport.persist(partial(self._grow, name, count, validate_only=True))
 
     def record_count(self, topic: Topic, numbers: Iterable[int] = (), before: int | None = None) -> int:
-        """The offsets between the start and the end of the partitions that have a leader, or an offset before the end."""
+        """Count the offsets in these partitions, or in all, optionally only those below `before`.
+
+        Partitions without a leader are left out.
+        """
         logs, _ = partly(lambda: self.watermarks(topic.leaders().keys() & set(topic.places(numbers))))
         return sum(max(0, (end if before is None else min(before, end)) - start) for start, end in logs.values())
 
@@ -175,7 +191,7 @@ class Topics:
         return self._transport.scatter(before, send, partial(leaders, self._transport))
 
     def eligible_leaders(self, place: TopicPartition) -> list[int]:
-        """The replicas that may lead when they return, although they have left the ISR (KIP-966)."""
+        """Return the replicas that may lead when they return, although they have left the ISR (KIP-966)."""
         cursor = {"topic_name": place.topic, "partition_index": place.partition}
         body = {"topics": [{"name": place.topic}], "response_partition_limit": 1, "cursor": cursor}
         if self._transport.version_of(ApiKey.DESCRIBE_TOPIC_PARTITIONS) is None:
@@ -185,7 +201,7 @@ class Topics:
         return sorted(node for one in found for node in one.eligible_leader_replicas or one.last_known_elr or ())
 
     def wait_for_leaders(self, name: str, partitions: int = 1) -> Topic:
-        """The topic, when it has at least so many partitions and each has a leader."""
+        """Wait until the topic has at least this many partitions and each has a leader, and return its metadata."""
 
         def is_led(topic: Topic) -> bool:
             return len(topic.partitions) >= partitions and all(one.leader is not None for one in topic.partitions)
@@ -198,18 +214,19 @@ class Topics:
     def offsets(
         self, places: Iterable[TopicPartition], timestamp_ms: int, *, committed: bool = False
     ) -> dict[TopicPartition, int | None]:
-        """The offset of the first record with this time or a later one, and None if there is none; or EARLIEST, or LATEST.
+        """Return each partition's first offset whose record has this timestamp or a later one, or None if there is none.
 
-        With `committed`, the log ends where the first open transaction begins.
+        `timestamp_ms` can also be EARLIEST or LATEST, for the start or the end of the log. With `committed`, the log ends where
+        the first open transaction begins.
         """
         return self._list(places, timestamp_ms, lambda one: one.offset if one.offset >= 0 else None, committed=committed)
 
     def first_times(self, places: Iterable[TopicPartition]) -> dict[TopicPartition, int | None]:
-        """The timestamp of the first record of each partition, and None if it has none."""
+        """Return the timestamp of the first record of each partition, and None if it has none."""
         return self._list(places, 0, lambda one: one.timestamp if one.offset >= 0 else None)
 
     def watermarks(self, places: Iterable[TopicPartition], *, committed: bool = False) -> dict[TopicPartition, Watermarks]:
-        """Where each partition starts and ends."""
+        """Return the start offset and the end offset of each partition."""
         starts, errors = partly(lambda: self.offsets(places, EARLIEST))
         ends, more = partly(lambda: self.offsets(starts, LATEST, committed=committed))
         found = {place: Watermarks(starts[place] or 0, end or 0) for place, end in ends.items()}
@@ -218,7 +235,7 @@ class Topics:
         return found
 
     def _page(self, name: str, first: int, limit: int) -> tuple[tuple[Partition, ...], bool]:
-        """Partitions from a number on, and whether more follow. A topic with an error has none."""
+        """Return up to `limit` partitions from number `first` on, and whether more follow. A topic with an error has none."""
         cursor = {"topic_name": name, "partition_index": first}
         body = {"topics": [{"name": name}], "response_partition_limit": limit, "cursor": cursor}
         response = self._transport.request(ApiKey.DESCRIBE_TOPIC_PARTITIONS, body)
@@ -234,7 +251,7 @@ class Topics:
         *,
         validate_only: bool = False,
     ) -> Struct:
-        """One attempt, which does not wait for the leaders."""
+        """Send one request to create a topic, without retries and without waiting for its leaders."""
         topic = {
             "name": name,
             "num_partitions": CLUSTER_DEFAULT if partitions is None else partitions,
@@ -262,6 +279,8 @@ class Topics:
         *,
         committed: bool = False,
     ) -> dict[TopicPartition, int | None]:
+        """Send ListOffsets for a timestamp to the leaders, and return what `value` extracts from each partition's result."""
+
         def send(node: Node, some: list[TopicPartition]) -> dict[TopicPartition, int | AdminError | None]:
             topics = with_fields(some, lambda _: {"timestamp": timestamp_ms})
             body = {"replica_id": -1, "isolation_level": int(committed), "topics": topics}
@@ -271,6 +290,7 @@ class Topics:
         return self._transport.scatter(places, send, partial(leaders, self._transport))
 
     def _awaited(self, name: str, is_ready: Callable[[Topic], bool], timeout_s: float) -> Topic | None:
+        """Wait until the topic exists and is ready, and return it. Return None after the timeout."""
         early = Unavailable(name)
 
         def attempt() -> Topic:

@@ -27,7 +27,7 @@ PATIENCE_MS = 300_000  # on top of it, as Kafka's tool has it: for the coordinat
 
 @dataclass(frozen=True, slots=True)
 class Listing:
-    """`state` is Kafka's word, such as "Ongoing"."""
+    """A transactional id in the list of all transactions. `state` is Kafka's word, such as "Ongoing"."""
 
     transactional_id: str
     producer_id: int
@@ -37,7 +37,10 @@ class Listing:
 
 @dataclass(frozen=True, slots=True)
 class Transaction:
-    """`began_ms` is a Unix time, and -1 without an open transaction."""
+    """The state of a transactional id, as its coordinator describes it.
+
+    `began_ms` is a Unix time, and -1 without an open transaction.
+    """
 
     transactional_id: str
     state: str
@@ -51,7 +54,7 @@ class Transaction:
 
 @dataclass(frozen=True, slots=True)
 class Producer:
-    """What a partition knows of a producer. `start_offset` is that of its open transaction, if it has one."""
+    """A producer's state in one partition. `start_offset` is the first offset of its open transaction, if it has one."""
 
     place: TopicPartition
     producer_id: int
@@ -63,13 +66,16 @@ class Producer:
 
 
 class Transactions:
-    """Each method raises AdminError; those about several things raise PartialFailure."""
+    """Lists and describes transactions and producers, and aborts hanging transactions.
+
+    Each method raises AdminError; those about several things raise PartialFailure.
+    """
 
     def __init__(self, transport: Transport) -> None:
         self._transport = transport
 
     def all(self, states: Iterable[str] = (), producer_ids: Iterable[int] = (), longer_ms: int | None = None) -> list[Listing]:
-        """The transactional ids that the user may describe, in order. All brokers must respond."""
+        """List the transactional ids that the user may describe, in order. All brokers must respond."""
         body = {"state_filters": list(states), "producer_id_filters": list(producer_ids)}
         versions = range(0 if longer_ms is None else 1, 100)
         send = partial(
@@ -89,7 +95,7 @@ class Transactions:
         return sorted(self._transport.persist(attempt), key=lambda one: one.transactional_id)
 
     def describe(self, transactional_id: str) -> Transaction:
-        """Raises NotFound."""
+        """Return the transaction state of one transactional id. Raises NotFound."""
         found, errors = partly(lambda: self.describe_each([transactional_id]))
         if error := errors.get(transactional_id):
             if error.code is ErrorCode.transactional_id_not_found:
@@ -98,7 +104,7 @@ class Transactions:
         return found[transactional_id]
 
     def describe_each(self, transactional_ids: Iterable[str]) -> dict[str, Transaction]:
-        """The transactions of several ids."""
+        """Return the transaction state of each of several transactional ids."""
 
         def send(node: Node, ids: list[str]) -> dict[str, Transaction | AdminError]:
             found = self._transport.send(ApiKey.DESCRIBE_TRANSACTIONS, {"transactional_ids": ids}, node=node).transaction_states
@@ -110,11 +116,11 @@ class Transactions:
         return self._transport.scatter(transactional_ids, send, partial(self._transport.coordinators, kind=TRANSACTION))
 
     def producers(self, places: Iterable[TopicPartition]) -> list[Producer]:
-        """The producers that the leaders of these partitions know."""
+        """Return the producers that the leaders of these partitions know."""
         return [one for found in self.producers_by_place(places).values() for one in found]
 
     def producers_by_place(self, places: Iterable[TopicPartition]) -> dict[TopicPartition, list[Producer]]:
-        """As `producers`, for each partition."""
+        """Return the producers that each partition's leader knows, by partition."""
 
         def send(node: Node, some: list[TopicPartition]) -> dict[TopicPartition, list[Producer] | AdminError]:
             topics = [{"name": name, "partition_indexes": numbers} for name, numbers in by_topic(some).items()]
@@ -127,17 +133,20 @@ class Transactions:
         return self._transport.scatter(sorted(places), send, partial(leaders, self._transport))
 
     def open_on(self, places: Iterable[TopicPartition]) -> list[Producer]:
-        """The producers that have an open transaction on these partitions."""
+        """Return the producers that have an open transaction on these partitions."""
         return [one for one in self.producers(places) if one.start_offset is not None]
 
     def hanging(self, places: Iterable[TopicPartition], idle_ms: int) -> list[Producer]:
-        """Those of `open_on` that have been idle for so long, and whose coordinator does not count the partition."""
+        """Return the producers with a hanging transaction on these partitions.
+
+        Such a transaction is open, has been idle for `idle_ms`, and does not include the partition according to its coordinator.
+        """
         idle = [one for one in self.open_on(places) if 1000 * seconds_since(one.last_ms) >= idle_ms]
         owners = self.owners(idle)
         return [one for one in idle if one not in owners]
 
     def owners(self, producers: Sequence[Producer]) -> dict[Producer, str]:
-        """The transactional id of each producer whose coordinator counts its partition."""
+        """Return the transactional id of each producer whose coordinator lists the partition in its transaction."""
         listed = self.all(producer_ids={one.producer_id for one in producers}) if producers else []
         described = self.describe_each(one.transactional_id for one in listed).values()
         known = {(one.producer_id, place): one.transactional_id for one in described for place in one.partitions}
@@ -182,7 +191,7 @@ class Transactions:
 
 
 def seconds_since(timestamp_ms: int) -> int:
-    """0 for -1, which is Kafka's value for no time."""
+    """Return the whole seconds since a Unix time in milliseconds, or 0 for -1, which is Kafka's value for no time."""
     return max(0, int(time.time() - timestamp_ms / 1000)) if timestamp_ms >= 0 else 0
 
 

@@ -42,7 +42,10 @@ OF_CONTROLLER = {  # a broker with ZooKeeper does not pass these on: it responds
 
 
 class Transport:
-    """Owned by an `Admin`. Several threads may use it. Each method raises AdminError."""
+    """Sends requests to the nodes of a cluster, with pooled connections and retries.
+
+    Owned by an `Admin`. Several threads may use it. Each method raises AdminError.
+    """
 
     def __init__(self, servers: Servers, *, client_id: str, timeout_s: float, needs_quorum: bool) -> None:
         self.servers = servers
@@ -66,11 +69,17 @@ class Transport:
     # --- one node
 
     def request(self, api: ApiKey, body: Body, *, node: Node = None, versions: range = ALL_VERSIONS, subject: str = "") -> Struct:
-        """A response without an error code of its own, after retries. The caller checks the codes of its items."""
+        """Send a request with retries, and return a response that has no top-level error code.
+
+        The caller checks the codes of its items.
+        """
         return self.persist(lambda: checked(self.send(api, body, node=node, versions=versions), subject))
 
     def persist(self, attempt: Callable[[], Value]) -> Value:
-        """Repeat an attempt while its error may pass. A cluster that has never responded is not waited for."""
+        """Retry an attempt while its error is transient, and return its result.
+
+        A cluster that has never responded is not waited for.
+        """
         if not self._had_contact:
             self._healthy_contact()
         try:
@@ -82,7 +91,11 @@ class Transport:
             raise
 
     def change(self, attempt: Callable[[], object], done: ErrorCode, *, is_done_ok: bool = False) -> None:
-        """As `persist`. The error `done` says that the change exists: after a lost response, this client may have made it."""
+        """Retry an attempt to make a change that is not idempotent, such as the creation of a topic.
+
+        The error code `done` says that the change exists already. It counts as success if an earlier attempt may have made the
+        change and lost its response, or if `is_done_ok` is set.
+        """
         is_doubtful = is_done_ok
 
         def once() -> None:
@@ -102,7 +115,10 @@ class Transport:
     def send(
         self, api: ApiKey, body: Body, *, node: Node = None, versions: range = ALL_VERSIONS, timeout_s: float | None = None
     ) -> Struct:
-        """One attempt, with whatever error codes its response has. The fields that the chosen version lacks are dropped."""
+        """Send a request once, and return the response without checking its error codes.
+
+        The fields that the chosen version lacks are dropped.
+        """
         timeout_s = timeout_s or max(REQUEST_TIMEOUT_S, body.get("timeout_ms", 0) / 1000 + MARGIN_S)
         if node is None and api in OF_CONTROLLER and self.version_of(ApiKey.DESCRIBE_QUORUM) is None:
             node = self._controller()
@@ -110,7 +126,7 @@ class Transport:
             return connection.send(Request(api, body, versions), timeout_s)
 
     def version_of(self, api: ApiKey, *, node: Node = None) -> int | None:
-        """The version in which a request would be sent; None if the node does not offer the API."""
+        """Return the version in which a request would be sent, or None if the node does not offer the API."""
         with self._connection_to(node) as connection:
             return connection.conversation.version_of(api)
 
@@ -122,9 +138,10 @@ class Transport:
         send: Callable[[Node, list[Key]], Mapping[Key, Value | AdminError]],
         locate: Callable[[list[Key]], Mapping[Key, Node | AdminError]] = dict.fromkeys,
     ) -> dict[Key, Value]:
-        """A result for each key, in their order. Raises PartialFailure, which has the results that there are.
+        """Send a request about many keys to their nodes in parallel, and return a result for each key, in their order.
 
-        `locate` names the node of each key; by default that of the contact. `send` makes one attempt at one node.
+        `locate` names the node of each key; by default that of the contact. `send` makes one attempt at one node. Only keys with
+        a transient error are retried. Raises PartialFailure, which has the results of the keys that succeeded.
         """
         ordered = list(dict.fromkeys(keys))
         results: dict[Key, Value] = {}
@@ -154,16 +171,22 @@ class Transport:
         return found
 
     def at_each(self, nodes: Iterable[int], attempt: Callable[[int], Value]) -> dict[int, Value]:
-        """The result of the same attempt at each of these nodes. Raises PartialFailure."""
+        """Run an attempt at each of these nodes, with retries, and return the results by node. Raises PartialFailure."""
         return self.scatter(nodes, lambda _, keys: {keys[0]: attempt(keys[0])}, lambda keys: {node: node for node in keys})
 
     def at_coordinator(self, key: str, attempt: Callable[[Node], Value], kind: int = GROUP) -> Value:
-        """The result of an attempt at the coordinator of one group or transactional id. Raises PartialFailure."""
+        """Run an attempt at the coordinator of one group or transactional id, with retries, and return its result.
+
+        Raises PartialFailure.
+        """
         found: dict[str, Value] = self.scatter([key], lambda node, _: {key: attempt(node)}, partial(self.coordinators, kind=kind))
         return found[key]
 
     def try_each(self, nodes: Iterable[int], attempt: Callable[[int], Value]) -> dict[int, Value]:
-        """One attempt at each node. Those that fail are left out; only a missing permission is raised."""
+        """Run an attempt once at each node, and return the results by node.
+
+        Nodes that fail are left out. Only a missing permission is raised.
+        """
 
         def once(node: int) -> dict[int, Value]:
             try:
@@ -176,7 +199,7 @@ class Transport:
         return {node: value for found in in_parallel(once, list(nodes)) for node, value in found.items()}
 
     def coordinators(self, keys: Sequence[str], kind: int = GROUP) -> dict[str, Node | AdminError]:
-        """The coordinator of each group or transactional id: a `locate` for `scatter`."""
+        """Look up the coordinator of each group or transactional id. Usable as `locate` for `scatter`."""
         if (self.version_of(ApiKey.FIND_COORDINATOR) or 0) >= 4:
             found = self.send(ApiKey.FIND_COORDINATOR, {"key_type": kind, "coordinator_keys": keys}).coordinators
             by_key = {one.key: one for one in found}
@@ -189,26 +212,33 @@ class Transport:
     # --- addresses and connections
 
     def contact(self) -> Contact:
-        """The node that gets the requests which any node can answer. Another one is chosen when it fails."""
+        """Return the node that gets the requests which any node can answer. Another one is chosen when it fails."""
         contact = self._contact
         if contact is None:
             contact = self._contact = make_contact(self._known_addresses(), self._examine)
         return contact
 
     def known_servers(self) -> Servers:
-        """For a new client: also the nodes that responses have named, as the given ones may be down by now."""
+        """Return the servers for a new client: the given addresses, and the nodes that responses have named.
+
+        The given addresses may be down by now.
+        """
         return self.servers.at(dict.fromkeys(self._known_addresses()))
 
     def _known_addresses(self) -> list[str]:
         return [*(address.strip() for address in self.servers.addresses.split(",")), *list(self._addresses.values())]
 
     def renew_contact(self) -> Contact:
-        """The same, chosen now: a node may have lost or found the quorum since."""
+        """Choose the contact node again and return it, because a node may have lost or found the quorum since."""
         self._contact = None
         return self.contact()
 
     def prefer_another_contact(self) -> None:
-        """For a caller that gets only errors from this one. A user who may not describe the quorum sees no other sign."""
+        """Choose the contact node again, and try the current one last.
+
+        This is for a caller that gets only errors from the current one. A user who may not describe the quorum sees no other sign
+        of a lost quorum.
+        """
         addresses, present = list(dict.fromkeys(self._known_addresses())), self.contact().address
         after = addresses.index(present) + 1 if present in addresses else 0
         self._contact = make_contact(addresses[after:] + addresses[:after], self._examine)
@@ -222,7 +252,7 @@ class Transport:
         self.learn_addresses({one.node_id: join_address(one.host, one.port) for one in brokers})
 
     def responds(self, address: str, timeout_s: float) -> bool:
-        """Whether a node accepts this client at the address now."""
+        """Return whether a node accepts this client at the address now."""
         try:
             Connection(address, self.servers.security, self._client_id, timeout_s).close()
         except AdminError:
@@ -230,6 +260,7 @@ class Transport:
         return True
 
     def _healthy_contact(self) -> Contact:
+        """Return the contact node. Raises Unavailable if this client needs a quorum and the cluster has none."""
         contact = self.contact()
         if contact.complaint is not None and self._needs_quorum:
             self._contact = None
@@ -242,7 +273,7 @@ class Transport:
             return examine(connection)
 
     def _controller(self) -> Node:
-        """That of a cluster without a metadata quorum. None while it has none."""
+        """Return the controller of a cluster without a metadata quorum (ZooKeeper), or None while it has none."""
         response = self.send(ApiKey.METADATA, {"topics": []}, versions=range(1, 100))
         self.learn(response.brokers)
         return next((one.node_id for one in response.brokers if one.node_id == response.controller_id), None)
@@ -260,6 +291,7 @@ class Transport:
 
     @contextmanager
     def _connection_to(self, node: Node) -> Iterator[Connection]:
+        """Lend a connection to a node, or to the contact. If the node is unavailable, forget its address."""
         address = self._healthy_contact().address if node is None else self._address_of(node)
         try:
             with self._connection(address) as connection:
@@ -273,6 +305,7 @@ class Transport:
 
     @contextmanager
     def _connection(self, address: str) -> Iterator[Connection]:
+        """Lend an idle or a new connection to an address, and return it to the pool afterwards if it is still usable."""
         connection = self._take(address) or Connection(address, self.servers.security, self._client_id, CONNECT_TIMEOUT_S)
         try:
             yield connection
@@ -284,6 +317,7 @@ class Transport:
                     connection.close()
 
     def _take(self, address: str) -> Connection | None:
+        """Take a usable idle connection from the pool, or return None."""
         with self._lock:
             idle = self._idle[address]
             while idle and not idle[-1].is_usable:
@@ -296,7 +330,7 @@ def _outcomes(
     send: Callable[[Node, list[Key]], Mapping[Key, Value | AdminError]],
     locate: Callable[[list[Key]], Mapping[Key, Node | AdminError]],
 ) -> dict[Key, Value | AdminError]:
-    """One attempt for each key. No key stays without an outcome."""
+    """Locate the keys, send one request to each of their nodes, and return a result or an error for every key."""
     outcomes: dict[Key, Value | AdminError] = {}
     by_node: defaultdict[Node, list[Key]] = defaultdict(list)
     for key, node in locate(keys).items() if keys else ():
@@ -317,7 +351,7 @@ def _outcomes(
 
 
 def in_parallel(work: Callable[[Key], Value], items: Sequence[Key]) -> list[Value]:
-    """The results in the order of the items. A slow node does not delay the requests to the others."""
+    """Call `work` for each item in threads, and return the results in the order of the items."""
     if len(items) <= 1:
         return [work(item) for item in items]
     from concurrent.futures import ThreadPoolExecutor  # it imports logging, which most commands do not need

@@ -18,28 +18,31 @@ LARGEST = 2**63 - 1  # in Kafka's protocol
 
 
 def duration_ms(text: str) -> int:
-    """Of 500ms, 90s, 15m, 1.5h or 7d. Units are in lower case: M could mean months."""
+    """Parse a duration such as 500ms, 90s, 15m, 1.5h or 7d into milliseconds. Units are in lower case: M could mean months."""
     if (found := _quantity(text, MILLISECONDS)) is None:
         raise InvalidInput(f"{text!r} is no duration such as 90m, 12h or 7d")
     return found
 
 
 def size_bytes(text: str) -> int:
-    """Of 500000, 10MB or 1.5GiB."""
+    """Parse a size such as 500000, 10MB or 1.5GiB into bytes."""
     if (found := _quantity(text.lower(), BYTES)) is None:
         raise InvalidInput(f"{text!r} is no size such as 500000, 10MB or 4MiB")
     return found
 
 
 def bytes_per_s(text: str) -> int:
-    """Of 500000, 10MB/s or 4MiB. At least 1."""
+    """Parse a rate such as 500000, 10MB/s or 4MiB into bytes per second. It must be at least 1."""
     if not (found := _quantity(text.lower().strip().removesuffix("/s"), BYTES)):
         raise InvalidInput(f"{text!r} is no rate such as 500000, 10MB/s or 4MiB/s; the least is 1 byte a second")
     return found
 
 
 def setting_value(name: str, text: str) -> str:
-    """7d or 1GiB as the number that a setting such as retention.ms or segment.bytes takes. Any other text stays as it is."""
+    """Convert a value such as 7d or 1GiB to the number that a setting such as retention.ms or segment.bytes takes.
+
+    Any other text stays as it is.
+    """
     words, given = name.split("."), text.strip()
     if name.endswith(".throttled.rate") or ("bytes" in words and "second" in words):
         found = _quantity(given.lower().removesuffix("/s"), BYTES)
@@ -54,7 +57,7 @@ def setting_value(name: str, text: str) -> str:
 
 
 def size_text(size: float | None) -> str:
-    """Bytes for people: 12.3 MiB."""
+    """Format a number of bytes for display, such as 12.3 MiB."""
     if size is None:
         return "-"
     for unit in BINARY_UNITS:
@@ -65,7 +68,7 @@ def size_text(size: float | None) -> str:
 
 
 def age(seconds: float | None) -> str:
-    """A duration for people, in one unit."""
+    """Format a duration for display in a single unit, such as 3 h."""
     if seconds is None:
         return "-"
     for unit, length in (("d", 86_400), ("h", 3_600), ("min", 60)):
@@ -75,7 +78,10 @@ def age(seconds: float | None) -> str:
 
 
 def _quantity(text: str, units: Mapping[str, int]) -> int | None:
-    """The smallest unit has no fractions, so that 1.000 is not taken for 1."""
+    """Parse a number with one of these units into the smallest unit. Return None if it is malformed or too large.
+
+    The smallest unit has no fractions, so that 1.000 is not taken for 1.
+    """
     match = QUANTITY.fullmatch(text.strip())
     if match is None or match[3] not in units or (match[2] and units[match[3]] == 1):
         return None

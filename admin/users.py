@@ -23,18 +23,21 @@ NOT_PERMITTED = "listing users needs the permission DESCRIBE for the cluster, an
 
 
 class Users:
-    """Each method raises AdminError."""
+    """Lists, creates and deletes the users that log in with a password. Each method raises AdminError."""
 
     def __init__(self, transport: Transport) -> None:
         self._transport = transport
 
     def all(self) -> dict[str, list[str]]:
-        """The mechanisms of each user, in the order of the names."""
+        """Return the SCRAM mechanisms of each user, in the order of the user names."""
         results = self._results(ApiKey.DESCRIBE_USER_SCRAM_CREDENTIALS, {"users": None})
         return dict(sorted((one.user, [NAMES.get(info.mechanism, "?") for info in one.credential_infos]) for one in results))
 
     def create(self, name: str, password: str, *, mechanisms: Iterable[str] = (), replace: bool = False) -> None:
-        """Create a user for these mechanisms, or for all. With `replace` it must exist, and its old password ends for all."""
+        """Create a user with a password for these mechanisms, or for all.
+
+        With `replace`, the user must exist, and its old password stops working for every mechanism.
+        """
         wanted = list(dict.fromkeys(mechanisms)) or list(MECHANISMS)
         if strange := [mechanism for mechanism in wanted if mechanism not in MECHANISMS]:
             raise InvalidInput(unknown("mechanism", strange[0], MECHANISMS))
@@ -44,7 +47,7 @@ class Users:
         self._alter(name, [one for one in held if one not in wanted], [_credential(name, password, one) for one in wanted])
 
     def check_create(self, name: str, *, replace: bool = False) -> list[str]:
-        """Raises what `create` would raise for this name, and changes nothing. Returns the present mechanisms of the user."""
+        """Check that `create` would accept this name, and return the user's present mechanisms. Nothing is changed."""
         held = self.all().get(name, [])
         if held and not replace:
             raise InvalidInput(f"the user {name!r} exists already; --replace changes its password")
@@ -61,7 +64,10 @@ class Users:
             self._alter(name, found[name], [])
 
     def _alter(self, name: str, deleted: list[str], upsertions: list[Body]) -> None:
-        """A node makes all changes of one request, or none. Apache Kafka allows only one change of a user in a request."""
+        """Delete and set the credentials of one user, in one request if the server allows it.
+
+        A node makes all changes of one request, or none. Apache Kafka allows only one change of a user in a request.
+        """
         deletions = [{"name": name, "mechanism": MECHANISMS[one]} for one in deleted if one in MECHANISMS]
         api = ApiKey.ALTER_USER_SCRAM_CREDENTIALS
         try:
@@ -75,6 +81,8 @@ class Users:
                 self._results(api, {"deletions": [deletion], "upsertions": []})
 
     def _results(self, api: ApiKey, body: Body) -> list[Struct]:
+        """Send a request with retries, and return its result for each user. Raises Refused if one has an error."""
+
         def attempt() -> list[Struct]:
             return [checked(one, f"user {one.user!r}") for one in checked(self._transport.send(api, body)).results]
 
@@ -87,6 +95,7 @@ class Users:
 
 
 def _credential(name: str, password: str, mechanism: str) -> Body:
+    """Build the salted SCRAM credential of a password, as AlterUserScramCredentials takes it."""
     salt = secrets.token_bytes(SALT_BYTES)
     salted = hashlib.pbkdf2_hmac(DIGESTS[mechanism], password.encode(), salt, ITERATIONS)
     return {"name": name, "mechanism": MECHANISMS[mechanism], "iterations": ITERATIONS, "salt": salt, "salted_password": salted}

@@ -1,4 +1,4 @@
-"""The end of a wait for work that may take hours: it is given up when it does not progress."""
+"""Detects that long-running work has stalled, so that a wait for it can be given up."""
 
 import time
 
@@ -13,7 +13,7 @@ class Stalled(AdminError):
 
 
 class Standstill:
-    """Measures for how long a value has not changed. Without a limit, it is never over."""
+    """A timer that detects when a progress value has not changed for `limit_s`. Without a limit, it never expires."""
 
     def __init__(self, limit_s: float | None) -> None:
         self._limit_s = limit_s
@@ -21,7 +21,7 @@ class Standstill:
         self._since_s = 0.0
 
     def is_over(self, progress: object) -> bool:
-        """Whether `progress` has been the same for longer than the limit."""
+        """Record the current progress, and return whether it has been the same for longer than the limit."""
         now_s = time.monotonic()
         if progress != self._progress:
             self._progress, self._since_s = progress, now_s

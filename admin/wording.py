@@ -1,4 +1,4 @@
-"""Lists and numbers in sentences for people."""
+"""Formatting of lists, numbers and times for messages."""
 
 import time
 from collections.abc import Iterable, Sequence
@@ -8,25 +8,28 @@ from quorumlog.wire.wording import some_of as some_of  # noqa: PLC0414 (exported
 
 
 def amount(count: int, one: str, many: str = "") -> str:
-    """As `counted`, with separators as in the console: 31,320 records."""
+    """Format a count with its noun and with thousands separators, as the console does: 31,320 records."""
     return f"{count:,} {one if count == 1 else many or f'{one}s'}"
 
 
 def with_hyphen(name: str) -> str:
-    """orders-3 for "orders:3", and orders-3:24 for "orders:3:24". Some fields were released with the colon, and keep it."""
+    """Replace the colon after a topic name by a hyphen: "orders:3:24" becomes "orders-3:24".
+
+    Some fields were released with the colon, and keep it.
+    """
     return name.replace(":", "-", 1)
 
 
 def ids_text(nodes: Iterable[int]) -> str:
-    """1, 2, 3."""
+    """Format node ids as "1, 2, 3", or as "none"."""
     return ", ".join(map(str, nodes)) or "none"
 
 
 def about_partitions(places: Sequence[object], what: str) -> list[str]:
-    """One sentence that counts and names the partitions, or none if there are none."""
+    """Return a list with one sentence that counts and names the partitions, or an empty list if there are none."""
     return [f"{amount(len(places), 'partition')} {what}: {some_of(places)}"] if places else []
 
 
 def utc_text(wall_ms: int) -> str:
-    """A Unix time in ISO 8601; "never" for -1."""
+    """Format a Unix time in milliseconds as ISO 8601 in UTC, or -1 as "never"."""
     return time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(wall_ms // 1000)) if wall_ms >= 0 else "never"
