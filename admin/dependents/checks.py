@@ -34,7 +34,7 @@ HIDDEN = "this user may not see all of them"
 
 
 class Checks:
-    """They may run at the same time."""
+    """The checks that find the dependents of one removal. They may run at the same time."""
 
     def __init__(self, admin: Admin, removal: Removal) -> None:
         self._admin, self._removal = admin, removal
@@ -42,7 +42,10 @@ class Checks:
         self._known: Permissions | None = None
 
     def needed(self) -> dict[str, Check]:
-        """By the name of what they look for. Captures also write to Apache Kafka, which has none of the others."""
+        """Return the checks that this removal needs, by the kind of dependent.
+
+        Captures can also write to Apache Kafka, which has none of the other dependents.
+        """
         removal = self._removal
         is_data = removal.topics or removal.groups
         table: dict[str, tuple[object, Check]] = {
@@ -57,9 +60,11 @@ class Checks:
         return {name: check for name, (is_needed, check) in table.items() if is_needed}
 
     def _if_quorumlog(self, check: Check) -> Check:
+        """Wrap a check so that it finds nothing in a cluster that is not quorumlog."""
         return lambda: check() if self._admin.features.is_quorumlog() else iter(())
 
     def _subscriptions(self) -> Iterator[str]:
+        """Yield a sentence for each way in which the removal affects a push subscription."""
         removal = self._removal
         names, is_all = self._names(Kind.SUBSCRIPTION) if removal.topics or removal.revokes else (removal.groups, True)
         found, errors = read_subscriptions(self._admin, names)
@@ -73,6 +78,7 @@ class Checks:
         _require_all(errors, is_all=is_all)
 
     def _revoked_from(self, one: Subscription) -> Iterator[str]:
+        """Yield sentences about the permissions that a subscription's owner or gateway loses."""
         if one.principal in [f"User:{user}" for user in self._removal.users]:
             yield f"subscription {one.name!r} belongs to {one.principal}"
             return
@@ -89,7 +95,7 @@ class Checks:
             yield f"subscription {one.name!r} stops if its gateway relies on the permissions of {some_of(losers)}"
 
     def _queues(self) -> Iterator[str]:
-        """With the dead-letter topics of all share groups."""
+        """Yield a sentence for each affected queue, and for each share group that loses its dead-letter topic."""
         removal = self._removal
         named = {*removal.topics, *removal.groups}
         others, is_all = (
@@ -113,11 +119,12 @@ class Checks:
         _require_all(errors, is_all=is_all)
 
     def _takes_letters(self, topic: str) -> bool:
-        """True in doubt."""
+        """Return whether a topic accepts dead-letter records. It is assumed to if the user may not see its settings."""
         settings = if_permitted(lambda: self._admin.configs.of_topic(topic))
         return settings is None or settings.get(TAKES_DEAD_LETTERS, "").lower() == "true"
 
     def _mirrors(self) -> Iterator[str]:
+        """Yield a sentence for each removed topic or group that a mirror copies."""
         for name in mirror_names(self._admin):
             settings = values_of(self._admin.configs.describe(resource_of(name), [STATE, "groups.pattern"]))
             if settings.get(STATE) == ENDED:
@@ -133,7 +140,10 @@ class Checks:
                 )
 
     def _captures(self) -> Iterator[str]:
-        """The cluster knows a capture only by the topic of its positions."""
+        """Yield a sentence for each way in which the removal affects a change capture.
+
+        The cluster knows a capture only by the topic of its positions.
+        """
         removal, topics = self._removal, sorted(self._admin.metadata().topics)
         for positions in (one for one in topics if one.startswith(CAPTURE_PREFIX)):
             name = positions.removeprefix(CAPTURE_PREFIX)
@@ -156,6 +166,7 @@ class Checks:
             self._admin.topics.find(CAPTURE_PREFIX + prefix)
 
     def _validating_topics(self) -> Iterator[str]:
+        """Yield a sentence for each topic that validates its records against a removed subject."""
         for subject in self._removal.subjects:
             topic, _, part = subject.rpartition("-")
             if part not in ("key", "value") or ":" in topic:
@@ -167,6 +178,7 @@ class Checks:
                     yield f"topic {topic!r} validates its {part}s, and may refuse those with a deleted schema"
 
     def _tenants(self) -> Iterator[str]:
+        """Yield a sentence for each removed name, user or ACL that concerns a tenant."""
         removal, tenants = self._removal, self._read_tenants()
         for name in (*removal.topics, *removal.groups, *removal.subjects):
             if owner := tenants.owner(name):
@@ -180,7 +192,10 @@ class Checks:
                 yield f"tenant {own.name!r} loses the shared topic {acl.resource_name!r} for {acl.principal}"
 
     def _names(self, kind: Kind) -> tuple[Collection[str], bool]:
-        """Those that have settings, or else the visible share groups; and whether none is hidden."""
+        """Return the names of the resources of a kind that have settings, and whether that list is complete.
+
+        If the user may not list them, the visible share groups are returned instead.
+        """
         if (listed := if_permitted(lambda: self._admin.configs.resources(kind))) is not None:
             return [one.name for one in listed], True
         return [one.id for one in self._admin.groups.all().values() if one.type == SHARE], False
@@ -195,6 +210,7 @@ class Checks:
         return Tenants(Tenant(one.name, one.prefix, tuple(one.users)) for one in found)
 
     def _permissions(self) -> Permissions:
+        """Return the permissions before and after the removal. They are read from the cluster once."""
         with self._lock:
             if self._known is None:
                 policy = read_policy(self._admin) or AccessPolicy(is_enforced=True)
@@ -204,10 +220,12 @@ class Checks:
 
 
 def _reading(topic: str, group: str) -> tuple[Need, Need]:
+    """Return the permissions that are needed to read a topic in a group."""
     return (Operation.READ, ResourceType.TOPIC, topic), (Operation.READ, ResourceType.GROUP, group)
 
 
 def _require_all(errors: Mapping[str, AdminError] | Mapping[Resource, AdminError], *, is_all: bool) -> None:
+    """Raise AdminError if a check could not list or read all resources."""
     if not is_all:
         raise AdminError(HIDDEN)
     if errors:

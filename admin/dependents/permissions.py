@@ -17,6 +17,8 @@ Need = tuple[Operation, ResourceType, str]
 
 
 class Permissions:
+    """Compares what principals may do before and after a removal."""
+
     def __init__(self, removal: Removal, policy: AccessPolicy, acls: Sequence[Acl], tenants: Tenants) -> None:
         self._policy, self._acls = policy, acls
         self._deleted = {f"User:{user}" for user in (*removal.users, *removal.logins)}
@@ -29,20 +31,25 @@ class Permissions:
         self._clients |= {(one, UNNAMED_HOST) for one in (*self._deleted, *self._moved, EVERYBODY)}
 
     def had(self, principal: str, host: str, need: Need) -> bool:
+        """Return whether the principal has the permission from this host before the removal."""
         return self._allows(self._old_rules, self._old, (principal, host, *need))
 
     def loses(self, principal: str, host: str, need: Need) -> bool:
+        """Return whether the removal takes the permission from the principal at this host."""
         if not self._policy.is_enforced or not self.had(principal, host, need):
             return False
         return principal in self._deleted or not self._allows(self._new_rules, self._new, (principal, host, *need))
 
     def losers(self, *needs: Need, having: Need | None = None) -> list[str]:
-        """The principals of the removal that lose any of these. User:* stands for those without ACLs of their own."""
+        """Return the principals that the removal concerns and that lose any of these permissions.
+
+        With `having`, only those count that had that permission before. User:* represents the users without ACLs of their own.
+        """
         clients = [one for one in self._clients if having is None or self.had(*one, having)]
         return sorted({principal for principal, host in clients if any(self.loses(principal, host, need) for need in needs)})
 
     def voided(self) -> Iterator[str]:
-        """A sentence for each grant that a new tenant, or a new user of a tenant, cancels."""
+        """Yield a sentence for each grant that a new tenant, or a new user of a tenant, cancels."""
         if not self._policy.is_enforced:
             return
         for acl in sorted(self._acls):
@@ -57,7 +64,7 @@ class Permissions:
                 yield f"User:{user} loses what is open to all users outside the tenant's prefix"
 
     def _granted(self, acl: Acl, tenants: Tenants) -> set[tuple[Operation, str]]:
-        """What an ACL allows for its own name, and for the tenants' prefixes that it covers."""
+        """Return the operations that an ACL allows on its own resource name, and on the tenants' prefixes that it covers."""
         kind, granted = acl.resource_type, set[tuple[Operation, str]]()
         operations = OPERATIONS.get(kind, ()) if acl.operation is Operation.ALL else (acl.operation,)
         prefixes = [one.prefix for one in self._new.by_name.values() if kind in PREFIXED and applies_to(acl, one.prefix)]
@@ -72,6 +79,7 @@ class Permissions:
 
 
 def _changed(tenants: Tenants, change: TenantChange) -> Tenants:
+    """Return the tenants as they would be after the change."""
     others = [one for name, one in tenants.by_name.items() if name != change.name]
     if change.is_deleted:
         return Tenants(others)

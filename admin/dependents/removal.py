@@ -8,7 +8,10 @@ from quorumlog.admin.acls import Acl
 
 @dataclass(frozen=True, slots=True)
 class TenantChange:
-    """A tenant that does not exist is created, with `prefix` or the default one."""
+    """A planned creation, change or deletion of a tenant.
+
+    A tenant that does not exist is created, with `prefix` or the default prefix.
+    """
 
     name: str
     prefix: str | None = None
@@ -19,7 +22,7 @@ class TenantChange:
 
 @dataclass(frozen=True, slots=True)
 class Removal:
-    """What is deleted. New ACLs and a change of a tenant can revoke permissions, too."""
+    """The things that are about to be deleted or revoked. New ACLs and a change of a tenant can revoke permissions, too."""
 
     topics: Sequence[str] = ()
     groups: Sequence[str] = ()
@@ -33,4 +36,5 @@ class Removal:
 
     @property
     def revokes(self) -> bool:
+        """Whether the removal can take a permission or a login from a user."""
         return bool(self.users or self.logins or self.acls or self.new_acls or self.tenant)

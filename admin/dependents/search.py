@@ -20,19 +20,25 @@ ABSENT = (ErrorCode.unsupported_version, ErrorCode.security_disabled)  # the clu
 
 @dataclass(frozen=True, slots=True)
 class Dependents:
-    """Sentences for people. Those of `not_checked` name kinds of dependents, and the reason."""
+    """The result of a search for dependents, as sentences for display.
+
+    `not_checked` names the kinds of dependents that could not be checked, with the reason.
+    """
 
     found: list[str]
     not_checked: list[str]
 
 
 def dependents_of(admin: Admin, removal: Removal) -> Dependents:
-    """Needs no permission, and raises no AdminError."""
+    """Find what depends on the things that a removal deletes or revokes. It needs no permission, and raises no AdminError."""
     return run_checks(Checks(admin, removal).needed(), TIMEOUT_S)
 
 
 def run_checks(checks: Mapping[str, Check], timeout_s: float) -> Dependents:
-    """What a late or failed check has found so far counts. Its thread does not delay the end of the process."""
+    """Run the checks in parallel for at most `timeout_s`, and collect their sentences.
+
+    A check that fails or is late contributes what it has found so far. Its thread does not delay the end of the process.
+    """
     found: dict[str, list[str]] = {kind: [] for kind in checks}
     reasons: dict[str, str | None] = dict.fromkeys(checks, f"no result within {timeout_s:g} s")
 

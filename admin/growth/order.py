@@ -1,4 +1,7 @@
-"""Whether producers have kept the order in the last growth of a topic. This needs no knowledge of their partitioner."""
+"""Checks whether producers have kept each key in order during the last growth of a topic.
+
+This needs no knowledge of their partitioner.
+"""
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -22,7 +25,10 @@ KEY_SHOWN_MAX = 100
 
 @dataclass(frozen=True, slots=True)
 class Late:
-    """A record in an old partition whose key has moved. It is after the recorded end, or newer than the key's first moved one."""
+    """A record that was written to an old partition although its key had moved to a new one.
+
+    It lies after the partition's recorded end, or is newer than the key's first record in a new partition.
+    """
 
     partition: int
     offset: int
@@ -32,7 +38,11 @@ class Late:
 
 @dataclass(frozen=True, slots=True)
 class Order:
-    """`examples` are the first late records. Without `is_complete`, only the first `keys` that have moved were checked."""
+    """The result of checking the order of keys after a topic grew from `before` to `after` partitions.
+
+    `late` counts the late records, and `examples` are the first of them. If `is_complete` is false, only the first `keys` keys
+    that have moved were checked.
+    """
 
     topic: str
     before: int
@@ -45,7 +55,10 @@ class Order:
 
 
 def check_order(admin: Admin, topic: str, observer: Observer = SILENT) -> Order:
-    """Reads all that was written since the last growth. Raises AdminError."""
+    """Find the records that broke the order of their key in the topic's last growth.
+
+    It reads all that was written since that growth. Raises AdminError.
+    """
     described, steps = admin.topics.describe(topic), read_steps(admin, topic)
     if not steps:
         raise InvalidInput(f"{topic} has not grown in order")
@@ -65,7 +78,10 @@ def check_order(admin: Admin, topic: str, observer: Observer = SILENT) -> Order:
 def _keyed(
     reader: Reader, wanted: Mapping[TopicPartition, Span], title: str, observer: Observer
 ) -> Iterator[tuple[bytes, Message]]:
-    """Clients spread records with an empty key like those without one."""
+    """Yield each record in these spans that has a non-empty key, with that key.
+
+    Clients spread records with an empty key like those without one.
+    """
     with observer.progress(title, sum(span.count for span in wanted.values())) as advance:
         for batch in reader.batches(wanted):
             yield from ((key, message) for message in batch if (key := message.key()))
@@ -73,7 +89,7 @@ def _keyed(
 
 
 def _first_times(records: Iterator[tuple[bytes, Message]]) -> tuple[dict[int, int], bool]:
-    """By the hash of each key, and whether these are all keys."""
+    """Return the timestamp of each key's first record by the key's hash, and whether all keys fitted into KEYS_MAX."""
     times: dict[int, int] = {}
     for key, message in records:
         if len(times) == KEYS_MAX and hash(key) not in times:
@@ -83,7 +99,7 @@ def _first_times(records: Iterator[tuple[bytes, Message]]) -> tuple[dict[int, in
 
 
 def _since(admin: Admin, topic: str, ends: Sequence[int], time_ms: int) -> dict[TopicPartition, Span]:
-    """Of each parent: from its recorded end, or from this time if that is earlier."""
+    """Return the span to read of each parent partition: from its recorded end, or from this time if that is earlier."""
     logs = spans(admin, [TopicPartition(topic, number) for number in range(len(ends))])
     timed = admin.topics.offsets(logs, max(0, time_ms))
     starts = {place: min(ends[place.partition], log.end if (at := timed[place]) is None else at) for place, log in logs.items()}
@@ -91,6 +107,7 @@ def _since(admin: Admin, topic: str, ends: Sequence[int], time_ms: int) -> dict[
 
 
 def _late(records: Iterator[tuple[bytes, Message]], step: Step, moved: Mapping[int, int]) -> Iterator[Late]:
+    """Yield the records of old partitions that were written after their key had moved."""
     assert step.ends is not None
     for key, message in records:
         partition, offset, time_ms = message.partition() or 0, message.offset() or 0, message.timestamp()[1]

@@ -31,7 +31,10 @@ ALWAYS = (
 
 @dataclass(frozen=True, slots=True)
 class Plan:
-    """`partitioner` is the one that the last keys follow, if they prove one. `is_begun`: an earlier run was interrupted."""
+    """The preview of a topic's growth from `before` to `after` partitions.
+
+    `partitioner` is the one that the latest keys follow, if they prove one. `is_begun` is true if an earlier run was interrupted.
+    """
 
     topic: str
     before: int
@@ -44,7 +47,10 @@ class Plan:
 
 
 def plan_growth(admin: Admin, topic: str, count: int, *, any_partitioner: bool = False) -> Plan:
-    """Changes nothing. Raises what the growth would raise, and InvalidInput if the keys follow no known partitioner."""
+    """Preview the growth of a topic to `count` partitions, without changing anything.
+
+    Raises what the growth would raise, and InvalidInput if the keys follow no known partitioner.
+    """
     steps = steps_towards(admin, topic, count)
     write_steps(admin, topic, steps, validate_only=True)
     step, is_begun = steps[-1], len(admin.topics.describe(topic).partitions) == count
@@ -56,6 +62,7 @@ def plan_growth(admin: Admin, topic: str, count: int, *, any_partitioner: bool =
 
 
 def _partitioner(admin: Admin, topic: str, steps: Sequence[Step], *, may_be_unknown: bool) -> tuple[str | None, list[str]]:
+    """Infer the producers' partitioner from the latest keys. Return its name or None, and warnings."""
     *earlier, step = steps
     placed = _last_keys(admin, topic, step.before, dict(enumerate(earlier[-1].ends or ())) if earlier else {})
     best = max(PARTITIONERS.values(), key=lambda one: one.share(placed, step.before))
@@ -76,7 +83,10 @@ def _partitioner(admin: Admin, topic: str, steps: Sequence[Step], *, may_be_unkn
 
 
 def _last_keys(admin: Admin, topic: str, count: int, ends: Mapping[int, int]) -> set[Placed]:
-    """Without the records before the `ends` of the last growth: they were placed among fewer partitions."""
+    """Sample the latest keys of the topic, each with its partition.
+
+    Records before the `ends` of the last growth are skipped: they were distributed over fewer partitions.
+    """
     last = spans(admin, admin.topics.describe(topic).places(range(count)), Shift(-max(2, SAMPLED // count)))
     starts = {place: max(span.start, ends.get(place.partition, 0)) for place, span in last.items()}
     wanted = {place: Span(starts[place], span.end) for place, span in last.items() if starts[place] < span.end}
@@ -86,6 +96,7 @@ def _last_keys(admin: Admin, topic: str, count: int, ends: Mapping[int, int]) ->
 
 
 def _of_settings(admin: Admin, settings: Mapping[str, str]) -> Iterator[str]:
+    """Yield warnings about features of the topic that a growth affects: deduplication and delayed records."""
     yield from of_deduplication(settings) + of_cancellations(admin, settings)
     if settings.get("quorumlog.delay.enable", "").lower() == "true":
         yield "Delayed records that wait now will appear in their old partitions, in no order with those of the new ones."

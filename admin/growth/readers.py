@@ -16,7 +16,10 @@ ORDERING = "share.ordering"
 
 @dataclass(frozen=True, slots=True)
 class Waiting:
-    """A group must read `records` more before it gets all `partitions`. Without members, it does not advance."""
+    """A group that must read `records` more records before it gets the new `partitions`.
+
+    Without members, the group does not advance.
+    """
 
     group: str
     members: int | None
@@ -25,7 +28,7 @@ class Waiting:
 
 
 def waiting_groups(admin: Admin, topic: str, steps: Sequence[Step]) -> list[Waiting]:
-    """As far as the user may see them. Raises AdminError."""
+    """Return the groups that still wait for new partitions of the topic, as far as the user may see them. Raises AdminError."""
     if not steps:
         return []
     groups, _ = overview(admin, in_offsets=True)
@@ -41,7 +44,10 @@ def waiting_groups(admin: Admin, topic: str, steps: Sequence[Step]) -> list[Wait
 
 
 def withheld(admin: Admin, rows: Collection[PartitionLag]) -> dict[TopicPartition, bool]:
-    """The partitions that a group lacks because of a growth, and whether that is still open. Raises nothing."""
+    """Return the partitions that are withheld from a group because of a growth, each with whether the growth is still open.
+
+    Topics whose settings cannot be read are skipped.
+    """
     topics = sorted({row.topic for row in rows if row.member is None})
     described, _ = partly(lambda: admin.configs.describe_all(map(Resource.topic, topics), [GROWTH]))
     found = {}
@@ -54,12 +60,16 @@ def withheld(admin: Admin, rows: Collection[PartitionLag]) -> dict[TopicPartitio
 
 
 def _unordered(admin: Admin, share_groups: Sequence[str]) -> set[str]:
+    """Return those of the share groups that do not deliver in the order of keys."""
     described, _ = partly(lambda: admin.configs.describe_all(map(Resource.group, share_groups), [ORDERING]))
     return {group.name for group, settings in described.items() if settings[ORDERING].value != "key"}
 
 
 def _unread(steps: Sequence[Step], waiting: Collection[int], rows: Mapping[int, PartitionLag]) -> int:
-    """The parents' records before their ends; all of them while a step is open."""
+    """Count the records that a group must still read in the parents of the partitions for which it waits.
+
+    These are the records before the parents' recorded ends, or all of them while a step is open.
+    """
     unread: dict[int, int] = {}
     for step in steps:
         for parent in {step.parent(child) for child in step.children if child in waiting} & rows.keys():

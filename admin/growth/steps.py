@@ -22,7 +22,7 @@ PAUSE_S = 0.2
 
 
 def read_steps(admin: Admin, topic: str) -> tuple[Step, ...]:
-    """How the topic has grown in order. Raises AdminError."""
+    """Return the steps in which the topic has grown in order, oldest first. Raises AdminError."""
     text = admin.configs.of_topic(topic).get(GROWTH)
     if text is None:
         raise Unsupported("this cluster cannot keep the order when a topic grows: its nodes lack the setting quorumlog.growth")
@@ -30,11 +30,12 @@ def read_steps(admin: Admin, topic: str) -> tuple[Step, ...]:
 
 
 def write_steps(admin: Admin, topic: str, steps: Sequence[Step], *, validate_only: bool = False) -> None:
+    """Store the steps of a topic's growth in its settings."""
     admin.configs.alter(Resource.topic(topic), {GROWTH: steps_text(steps)}, validate_only=validate_only)
 
 
 def steps_towards(admin: Admin, topic: str, count: int) -> tuple[Step, ...]:
-    """The topic's steps, with an open one to `count` at the end. Raises InvalidInput."""
+    """Return the topic's growth steps, ending with an open step to `count` partitions. Raises InvalidInput."""
     held, steps = len(admin.topics.describe(topic).partitions), read_steps(admin, topic)
     if steps and steps[-1].ends is None:
         if count != steps[-1].after:
@@ -51,14 +52,20 @@ def steps_towards(admin: Admin, topic: str, count: int) -> tuple[Step, ...]:
 
 
 def begin_growth(admin: Admin, topic: str, count: int) -> None:
-    """Add the partitions. No group gets them before `finish_growth`. Raises AdminError."""
+    """Record an open growth step, and increase the topic's partitions to `count`.
+
+    No group gets them before `finish_growth`. Raises AdminError.
+    """
     write_steps(admin, topic, steps_towards(admin, topic, count))
     if len(admin.topics.describe(topic).partitions) < count:
         admin.topics.add_partitions(topic, count)
 
 
 def finish_growth(admin: Admin, topic: str, transactions_s: float = TRANSACTIONS_S) -> Step:
-    """Record where the earlier records end. Call it when all producers use the new partitions. Raises AdminError."""
+    """Close the open growth step by recording where the records of the old partitions end.
+
+    Call it when all producers use the new partitions. Raises AdminError.
+    """
     steps = read_steps(admin, topic)
     if not steps or steps[-1].ends is not None:
         raise InvalidInput(f"{topic} is not growing")
@@ -68,7 +75,10 @@ def finish_growth(admin: Admin, topic: str, transactions_s: float = TRANSACTIONS
 
 
 def _ends(admin: Admin, topic: str, count: int, transactions_s: float) -> tuple[int, ...]:
-    """After the last record of each parent, not at the end of its log: no consumer commits a marker or an aborted record."""
+    """Wait for open transactions, and return the offset after the last committed record of each parent partition.
+
+    The end of the log would not do: no consumer commits a marker or an aborted record.
+    """
     parents = [TopicPartition(topic, number) for number in range(count)]
     written = admin.topics.offsets(parents, LATEST)
 

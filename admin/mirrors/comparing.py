@@ -1,4 +1,4 @@
-"""Up to which offset a partition is the same in two clusters.
+"""Finds the offset up to which a partition is the same in two clusters.
 
 A batch is identified by its offsets and its checksum, which covers its timestamps and its producer. Two logs that have a batch in
 common have the same history before it. Compaction may have removed different parts of that history.
@@ -22,9 +22,13 @@ FIRST_WINDOW = 64  # offsets
 
 
 def diverged_from(admin: Admin, source: Admin, place: TopicPartition, here: Watermarks, there: Watermarks) -> int | None:
-    """The first offset behind the last common batch, or None if the source continues this log. Raises AdminError.
+    """Return the offset at which this cluster's log diverges from the source's, or None if the source continues it.
 
-    The search goes backward in windows of growing size, so that it reads little more than what has diverged.
+    `here` and `there` are the watermarks in this cluster and in the source. Raises AdminError.
+
+    The search goes backward in windows of growing size, so that it reads little more than what has diverged. For example, this
+    log has the offsets 0 to 999 in batches of one record, and differs from 900 on. The window 936-999 has no common batch. The
+    next one, 808-935, has its last common batch at 899, so the result is 900.
     """
     first_own, common_end, end, window = None, here.start, here.end, FIRST_WINDOW
     while end > here.start:
@@ -51,12 +55,12 @@ def diverged_from(admin: Admin, source: Admin, place: TopicPartition, here: Wate
 
 
 def check_readable(admin: Admin, place: TopicPartition, offset: int) -> None:
-    """Raises AdminError if the user may not read the topic."""
+    """Raise AdminError if the user may not read the topic."""
     admin.transport.persist(partial(fetch, admin, place, offset))
 
 
 def check_formats(admin: Admin, marks: Mapping[TopicPartition, Watermarks]) -> None:
-    """Raises InvalidInput if a partition begins with records that a mirror cannot copy, and AdminError."""
+    """Raise InvalidInput if a partition begins with an old message format that a mirror cannot copy. Raises AdminError."""
 
     def is_old(node: Node, place: TopicPartition) -> bool | AdminError:
         try:
@@ -77,7 +81,7 @@ def check_formats(admin: Admin, marks: Mapping[TopicPartition, Watermarks]) -> N
 
 
 def _batches(admin: Admin, place: TopicPartition, start: int, end: int) -> Iterator[BatchHeader]:
-    """The batches with records that overlap these offsets."""
+    """Yield the headers of the non-empty batches that overlap the offsets from `start` to before `end`."""
     while start < end:
         for header in admin.transport.persist(partial(_headers, admin, place, start)):
             if header.base_offset >= end:
@@ -88,7 +92,7 @@ def _batches(admin: Admin, place: TopicPartition, start: int, end: int) -> Itera
 
 
 def _headers(admin: Admin, place: TopicPartition, offset: int) -> list[BatchHeader]:
-    """One attempt. The result has at least one batch."""
+    """Fetch once from an offset, and return the headers of the batches. The result has at least one."""
     data, position, headers = fetch(admin, place, offset), 0, []
     try:
         while position + HEADER_SIZE <= len(data):  # the last batch may be incomplete; its header is enough

@@ -20,7 +20,9 @@ START_TIMEOUT_S = 60.0
 
 @dataclass(frozen=True, slots=True)
 class Alteration:
-    """None changes nothing. An empty pattern selects nothing, and a throttle of 0 is no limit.
+    """The changes to make to a mirror.
+
+    A field that is None changes nothing. An empty pattern selects nothing, and a throttle of 0 is no limit.
 
     A topic that is mirrored remains so until it is deleted here, also if it is not selected any more.
     """
@@ -57,12 +59,15 @@ def create(admin: Admin, source: Admin, plan: Plan, *, truncate: bool = False) -
 
 
 def pause(admin: Admin, name: str) -> None:
-    """Stop copying. The topics remain read-only."""
+    """Pause the copying of a mirror. The topics remain read-only."""
     _set_state(admin, name, PAUSED)
 
 
 def resume(admin: Admin, name: str, *, retry_stopped: bool = False) -> None:
-    """Continue a paused mirror. The nodes then forget why partitions have stopped, so that needs `retry_stopped`."""
+    """Continue a paused mirror.
+
+    If partitions have stopped, `retry_stopped` is required, because the nodes then forget why they stopped.
+    """
     status = read_status(admin, name)
     if status.state != ENDED and (stops := status.stops()):
         if not retry_stopped:
@@ -73,7 +78,10 @@ def resume(admin: Admin, name: str, *, retry_stopped: bool = False) -> None:
 
 
 def alter(admin: Admin, name: str, wanted: Alteration, source: Admin | None = None) -> None:
-    """Make all changes or none. The addresses and the credentials of `source` replace the old ones, if they work from here."""
+    """Change the settings of a mirror, all or none.
+
+    The addresses and the credentials of `source` replace the old ones, if they work from here.
+    """
     require(admin, name)
     resource = resource_of(name)
     named = [one for one in (admin.configs.describe(resource, ["topics"])["topics"].value or "").split(",") if one]
@@ -97,7 +105,7 @@ def alter(admin: Admin, name: str, wanted: Alteration, source: Admin | None = No
 
 
 def check_deletion(admin: Admin, name: str) -> None:
-    """Raises what `delete` would raise for a mirror that still has topics."""
+    """Raise InvalidInput if the mirror cannot be deleted because it still has topics."""
     if topics := list(read_status(admin, name).topics):
         raise InvalidInput(
             f"mirror {name!r} still has topics: {some_of(topics)}. "
@@ -106,7 +114,7 @@ def check_deletion(admin: Admin, name: str) -> None:
 
 
 def delete(admin: Admin, name: str) -> None:
-    """Forget a mirror and its credentials. It must have no mirrored topics."""
+    """Delete a mirror and its credentials. It must have no mirrored topics."""
     check_deletion(admin, name)
     resource = resource_of(name)
     admin.configs.alter(resource, dict.fromkeys(admin.configs.describe(resource)))

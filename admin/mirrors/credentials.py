@@ -10,7 +10,10 @@ CERTIFICATE = re.compile(rb"-----BEGIN CERTIFICATE-----[A-Za-z0-9+/=\s]*-----END
 
 
 def connection_settings(source: Servers) -> dict[str, str | None]:
-    """All settings of the connection; None for those that it does not use. Raises InvalidInput and OSError."""
+    """Return all settings with which a mirror connects to the source, with None for the unused ones.
+
+    Raises InvalidInput and OSError.
+    """
     security = source.security
     sasl, tls = security.uses_sasl, security.uses_tls
     if sasl and (security.mechanism == OAUTHBEARER or security.is_token):
@@ -30,7 +33,7 @@ def connection_settings(source: Servers) -> dict[str, str | None]:
 
 
 def _certificates(path: str | None) -> str:
-    """Only the certificates of a file. It may also contain a key, which must not become a visible setting."""
+    """Read only the certificates of a PEM file. The file may also contain a key, which must not become a visible setting."""
     if path is None:
         return ""
     if Path(path).is_dir():
@@ -39,6 +42,7 @@ def _certificates(path: str | None) -> str:
 
 
 def _key(security: Security, path: str) -> str:
+    """Read the private key in a PEM file, and return it as unencrypted PKCS #8."""
     from cryptography.hazmat.primitives import serialization
 
     text = Path(path).read_bytes()

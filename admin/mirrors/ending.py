@@ -36,7 +36,10 @@ STILL_WRITTEN = "the source still receives records: stop its producers"
 
 @dataclass(frozen=True, slots=True)
 class Ending:
-    """The state of a mirror just before its end. `may_be_missing` has sentences, and is empty after a promotion."""
+    """The report about a mirror's state just before its promotion or failover.
+
+    `may_be_missing` has sentences, and is empty after a promotion.
+    """
 
     name: str
     partitions: Sequence[Copy]
@@ -48,7 +51,7 @@ class Ending:
 
 
 def obstacles(status: Status) -> list[str]:
-    """Why a promotion would have to wait now."""
+    """Return the reasons why a promotion would have to wait now."""
     behind = [one.place for one in status.partitions if one.source_end >= 0 and one.high_watermark != one.source_end]
     return [
         *(["the mirror is paused"] if status.state == PAUSED else []),
@@ -104,7 +107,10 @@ def preview_promotion(
 
 
 def _check_end(admin: Admin, name: str, topics: Sequence[str]) -> Status:
-    """The status of these topics, or of all. Raises AdminError if the cluster would refuse to end their mirror."""
+    """Validate the end of the mirror for these topics, or for all, and return their status.
+
+    Raises AdminError if the cluster would refuse to end their mirror.
+    """
     status = selected(whole := read_status(admin, name), topics)
     if topics:
         staying = whole.topics.keys() - set(topics)
@@ -119,7 +125,10 @@ def _check_end(admin: Admin, name: str, topics: Sequence[str]) -> Status:
 
 
 def _check_records(admin: Admin, name: str, topics: Sequence[str], stalled_s: float | None, observer: Observer) -> list[str]:
-    """Returns a sentence if the nodes cannot compare them."""
+    """Compare the records that were not verified yet with the source's. Raises InvalidInput if they differ.
+
+    Returns a warning if the nodes cannot compare them.
+    """
     try:
         found = record_differences(verify_records(admin, name, topics, is_whole=False, stalled_s=stalled_s, observer=observer))
     except Unsupported as error:
@@ -133,13 +142,15 @@ def _check_records(admin: Admin, name: str, topics: Sequence[str], stalled_s: fl
 
 
 def _ends(status: Status) -> dict[TopicPartition, int]:
+    """Return the source's end offset of each partition."""
     return {one.place: one.source_end for one in status.partitions}
 
 
 def _caught_up(admin: Admin, name: str, topics: Sequence[str], stalled_s: float | None, observer: Observer) -> Status:
-    """The ends of the source must remain the same while each leader fetches again and each node synchronizes again.
+    """Wait until the mirror has everything that the source has, and return its status.
 
-    Only then are the newest topics, partitions and offsets of groups here.
+    The source's end offsets must remain the same while each leader fetches again and each node synchronizes again. Only then have
+    the newest topics, partitions and offsets of groups arrived.
     """
     status, asked_s = status_of(admin, name).of(topics), time.monotonic()
     standstill, reported_s = Standstill(stalled_s), asked_s
@@ -169,12 +180,13 @@ def _caught_up(admin: Admin, name: str, topics: Sequence[str], stalled_s: float 
 
 
 def preview_failover(admin: Admin, name: str) -> Ending:
-    """What `fail_over` would report now. Raises AdminError."""
+    """Return what `fail_over` would report now. Raises AdminError."""
     asked_s = time.monotonic()
     return _failover(admin, read_status(admin, name), asked_s)
 
 
 def _failover(admin: Admin, status: Status, asked_s: float) -> Ending:
+    """Build the report of a failover, which says what may be missing. `asked_s` is when the status was requested."""
     if status.state == ENDED:
         return _ending(admin, status)
     synced = [*status.synced_ms_ago.values(), *status.positions_ms_ago.values()]
@@ -201,11 +213,13 @@ def fail_over(admin: Admin, name: str, *, stalled_s: float | None = STALLED_S) -
 
 
 def _is_newer(status: Status, age_ms: float) -> bool:
+    """Return whether every node and every partition has checked the source within the last `age_ms`."""
     ages = [one.checked_ms_ago for one in status.partitions]
     return status.is_synced_within(age_ms) and all(one is not None and one < age_ms for one in ages)
 
 
 def _missing(one: Copy) -> str:
+    """Return a sentence about the records that a partition may lack after a failover."""
     if one.source_end < 0 or one.checked_ms_ago is None:
         return f"{one.place}: everything from offset {one.high_watermark}; the end of the source is unknown"
     known = f"offsets {one.high_watermark} to {one.source_end - 1}, and " if one.source_end > one.high_watermark else ""
@@ -221,11 +235,12 @@ def _ending(admin: Admin, status: Status, missing: Sequence[str] = (), doubtful:
 
 
 def _end_of(topics: Sequence[str]) -> list[Change]:
+    """Return the change of settings that ends the mirror for these topics, or entirely."""
     return [Change(TOPICS_ENDED, Operation.APPEND, ",".join(topics)) if topics else Change("state", Operation.SET, ENDED)]
 
 
 def _end(admin: Admin, name: str, topics: Sequence[str], stalled_s: float | None) -> None:
-    """Set the state, and wait until each partition accepts producers."""
+    """End the mirror for these topics, or entirely, and wait until each partition accepts producers."""
     admin.configs.alter(resource_of(name), _end_of(topics))
     standstill = Standstill(stalled_s)
     while (status := status_of(admin, name).of(topics)).topics or not status.synced_ms_ago:

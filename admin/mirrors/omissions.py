@@ -18,7 +18,10 @@ KAFKAS_SHARE_STATE = "__share_group_state"
 
 
 def omitted_topics(unselected: Collection[str], pattern: str | None) -> Iterator[str]:
-    """A pattern selects no name that begins with `_`, where Kafka Connect and Debezium often keep their positions."""
+    """Yield a sentence for each topic that is not copied although an operator may expect it.
+
+    A pattern selects no name that begins with `_`, where Kafka Connect and Debezium often keep their positions.
+    """
     matching = filter(compiled(pattern, "the pattern").fullmatch, unselected) if pattern else ()
     names = sorted(name for name in matching if not is_internal(name) and name != KAFKAS_SHARE_STATE)
     if SCHEMAS_TOPIC in unselected and SCHEMAS_TOPIC not in names:
@@ -28,7 +31,7 @@ def omitted_topics(unselected: Collection[str], pattern: str | None) -> Iterator
 
 
 def omitted_groups(source: Admin, pattern: str) -> Iterator[str]:
-    """What the user at the source may not read of the selected groups. Raises AdminError."""
+    """Yield sentences about the parts of the selected groups that the user at the source may not read. Raises AdminError."""
     body = {"include_cluster_authorized_operations": True}
     cluster = if_offered(lambda: source.transport.request(ApiKey.DESCRIBE_CLUSTER, body))
     if cluster is not None and lacks(cluster.cluster_authorized_operations, Operation.DESCRIBE):
@@ -45,7 +48,10 @@ def omitted_groups(source: Admin, pattern: str) -> Iterator[str]:
 def omitted_rules(
     admin: Admin, source: Admin, topics: Collection[str], groups_pattern: str | None, *, copies_acls: bool, copies_rules: bool
 ) -> Iterator[str]:
-    """Tenants, quotas and ACLs, as far as the source shows them. Raises AdminError, also if copied ACLs would expose a tenant."""
+    """Yield sentences about the tenants, quotas and ACLs that are not copied, as far as the source shows them.
+
+    Raises AdminError, also if copied ACLs would expose a tenant.
+    """
     acls = if_offered(source.acls.describe) or []  # the nodes report it if the source does not return them
     if copies_rules:
         if own := sorted({_resource(acl) for acl in acls if acl.resource_type not in RULES_TYPES}):
@@ -64,7 +70,10 @@ def omitted_rules(
 
 
 def _omitted_tenants(admin: Admin, source: Admin, topics: Collection[str], acls: Sequence[Acl]) -> Iterator[str]:
-    """An ACL for all users does not count inside a tenant, but its copy would count here."""
+    """Yield sentences about the source's tenants that this cluster lacks. Raises InvalidInput if ACLs would expose one.
+
+    An ACL for all users does not count inside a tenant, but its copy would count here.
+    """
     for_all = [acl for acl in acls if acl.principal == EVERYBODY and acl.permission is Permission.ALLOW]
     if copied_acls(for_all, topics, None) and if_permitted(lambda: source.configs.describe(ALL_BROKERS)) is None:
         yield (
@@ -84,5 +93,6 @@ def _omitted_tenants(admin: Admin, source: Admin, topics: Collection[str], acls:
 
 
 def _resource(acl: Acl) -> str:
+    """Format the resource of an ACL, such as `topic:orders*`."""
     kind = acl.resource_type.name.lower().replace("_", "-")
     return f"{kind}:{acl.resource_name}{'*' if acl.pattern_type is PatternType.PREFIXED else ''}"

@@ -36,7 +36,7 @@ NOTHING = Watermarks(0, 0)
 
 @dataclass(frozen=True, slots=True)
 class MirrorSpec:
-    """What to mirror. A pattern is an expression of RE2 for the whole name."""
+    """The selection of what a new mirror copies. A pattern is an RE2 expression for the whole name."""
 
     topics: Sequence[str] = ()
     topics_pattern: str | None = None  # it never matches a name that begins with _
@@ -50,7 +50,7 @@ class MirrorSpec:
 
 @dataclass(frozen=True, slots=True)
 class Loss:
-    """Offsets that only this cluster has, from `start` to before `end`."""
+    """A range of offsets that only this cluster has and that a mirror would delete, from `start` to before `end`."""
 
     partition: TopicPartition
     start: int
@@ -60,7 +60,7 @@ class Loss:
 
 @dataclass(frozen=True, slots=True)
 class Planned:
-    """A topic of the source. To replace a topic is to delete it here, and to copy it again."""
+    """The planned action for one topic of the source. To replace a topic is to delete it here, and to copy it again."""
 
     topic: str
     partitions: int
@@ -71,7 +71,7 @@ class Planned:
 
 @dataclass(frozen=True, slots=True)
 class Plan:
-    """It contains no credential."""
+    """The preview of a new mirror: what it would copy, delete and leave behind. It contains no credential."""
 
     name: str
     spec: MirrorSpec
@@ -80,6 +80,7 @@ class Plan:
 
     @property
     def replaced(self) -> list[str]:
+        """The topics that would be deleted here and copied again."""
         return [one.topic for one in self.topics if one.action == "replace"]
 
     @property
@@ -89,7 +90,10 @@ class Plan:
 
 
 def plan_mirror(admin: Admin, source: Admin, name: str, spec: MirrorSpec, observer: Observer = SILENT) -> Plan:
-    """Check the settings and the source, and compare the topics that exist in both clusters. Raises AdminError."""
+    """Plan a new mirror: check its settings and the source, and compare the topics that exist in both clusters.
+
+    Raises AdminError.
+    """
     if not (spec.topics or spec.topics_pattern or spec.schemas):
         raise InvalidInput("a mirror needs topics, or a pattern of topics")
     if name in mirror_names(admin):
@@ -120,7 +124,7 @@ def plan_mirror(admin: Admin, source: Admin, name: str, spec: MirrorSpec, observ
 
 
 def check_plan(admin: Admin, source: Admin, plan: Plan) -> None:
-    """Raises AdminError if this cluster would refuse a step of the plan, so that nothing is deleted in vain."""
+    """Raise AdminError if this cluster would refuse a step of the plan, so that nothing is deleted in vain."""
     admin.configs.alter(resource_of(plan.name), settings_of(source, plan), validate_only=True)
     check_replaceable(admin, plan.replaced)
     if existing := [one.topic for one in plan.topics if one.action != "create"]:
@@ -130,7 +134,10 @@ def check_plan(admin: Admin, source: Admin, plan: Plan) -> None:
 
 
 def _refuse_open_transactions(admin: Admin, topics: Sequence[str]) -> None:
-    """Its coordinator would confirm the commit, although the mirror has aborted or deleted the records in these topics."""
+    """Raise InvalidInput if one of these topics has an open transaction in this cluster.
+
+    Its coordinator would confirm the commit, although the mirror has aborted or deleted the records in these topics.
+    """
     places = [place for topic in admin.metadata(topics).topics.values() for place in topic.places()]
     if found := admin.transactions.open_on(places):
         message = "topics of this cluster have open transactions. Wait until they end, or see `quorumlog transactions --help`"
@@ -140,7 +147,7 @@ def _refuse_open_transactions(admin: Admin, topics: Sequence[str]) -> None:
 
 
 def settings_of(source: Admin, plan: Plan) -> dict[str, str]:
-    """Those of the new mirror, with the credentials."""
+    """Return the settings of the planned mirror, with the credentials for the source."""
     spec = plan.spec
     settings = {
         **connection_settings(source.servers),
@@ -159,6 +166,7 @@ def settings_of(source: Admin, plan: Plan) -> dict[str, str]:
 
 
 def _chosen(there: Metadata, spec: MirrorSpec) -> list[Topic]:
+    """Return the source's topics that the specification selects, sorted by name."""
     names = {*spec.topics, *[SCHEMAS] * spec.schemas}
     if missing := sorted(names - there.topics.keys()):
         raise NotFound(f"the source lacks a topic, or its user may not describe it: {unknown('topic', missing[0], there.topics)}")
@@ -172,7 +180,10 @@ def _chosen(there: Metadata, spec: MirrorSpec) -> list[Topic]:
 
 
 def _examine(source: Admin, topics: Sequence[Topic]) -> dict[TopicPartition, Watermarks]:
-    """Where the partitions start and end. It needs the same permissions as the nodes do."""
+    """Check that the source's topics can be copied, and return their watermarks.
+
+    This needs the same permissions as the nodes do.
+    """
     source.configs.describe_all([Resource.topic(one.name) for one in topics], [DELAYS])
     marks = source.topics.watermarks([place for topic in topics for place in topic.places()])
     in_parallel(lambda place: check_readable(source, place, marks[place].end), [one.places()[0] for one in topics])
@@ -181,7 +192,7 @@ def _examine(source: Admin, topics: Sequence[Topic]) -> dict[TopicPartition, Wat
 
 
 def _refuse_delays(source: Admin, topics: Sequence[Topic]) -> None:
-    """Records may wait although the setting is off."""
+    """Raise InvalidInput if a topic of the source uses delayed records. Records may wait although the setting is off."""
     for topic, settings in source.configs.describe_all([Resource.topic(one.name) for one in topics], [DELAYS]).items():
         if DELAYS in settings and (
             settings[DELAYS].value == "true" or any(one.waiting for one in source.delays.counts(topic.name))
@@ -192,7 +203,10 @@ def _refuse_delays(source: Admin, topics: Sequence[Topic]) -> None:
 
 
 def _refuse_same_cluster(here: Metadata, there: Metadata) -> None:
-    """The id of a cluster proves nothing by itself: operators copy it with a file of settings."""
+    """Raise InvalidInput if the source is this cluster.
+
+    The id of a cluster proves nothing by itself: operators copy it with a file of settings.
+    """
 
     def signs(metadata: Metadata) -> set[object]:
         return {*(one.address for one in metadata.brokers.values()), *(one.id for one in metadata.topics.values())}
@@ -202,7 +216,10 @@ def _refuse_same_cluster(here: Metadata, there: Metadata) -> None:
 
 
 def _refuse_mirrored(admin: Admin, source: Admin, existing: Sequence[str]) -> None:
-    """A topic has one mirror at most. Two mirrors in opposite directions would make it read-only in both clusters."""
+    """Raise InvalidInput if one of the topics belongs to a mirror already, in either cluster.
+
+    Two mirrors in opposite directions would make a topic read-only in both clusters.
+    """
     for cluster, where in ((admin, "this cluster"), (source, "the source")) if existing else ():
         for mirror in visible_mirrors(cluster):
             if both := sorted(mirror.topics.keys() & existing):
@@ -210,7 +227,10 @@ def _refuse_mirrored(admin: Admin, source: Admin, existing: Sequence[str]) -> No
 
 
 def _tombstones_from_ms(source: Admin, topic: str) -> int | None:
-    """The time from which a compacted topic has all its tombstones. A copy that ends earlier could keep deleted keys."""
+    """Return the time from which a compacted topic still has all its tombstones, or None if it is not compacted.
+
+    A copy that ends earlier could keep deleted keys.
+    """
     settings = source.configs.of_topic(topic)
     if "compact" not in settings.get("cleanup.policy", ""):
         return None
@@ -220,7 +240,7 @@ def _tombstones_from_ms(source: Admin, topic: str) -> int | None:
 def _planned_again(
     admin: Admin, source: Admin, topic: Topic, own: Topic | None, marks: Mapping[TopicPartition, Watermarks], observer: Observer
 ) -> Planned:
-    """Retention can delete records in either cluster while they are compared."""
+    """Plan one topic, and start again if retention deletes records in either cluster during the comparison."""
     for _ in range(REPEATS_MAX):
         try:
             return _planned(admin, source, topic, own, marks, observer)
@@ -234,6 +254,7 @@ def _planned_again(
 def _planned(
     admin: Admin, source: Admin, topic: Topic, own: Topic | None, marks: Mapping[TopicPartition, Watermarks], observer: Observer
 ) -> Planned:
+    """Decide whether a topic is created, continued or replaced here, and which local offsets would be lost."""
     count, everything = len(topic.partitions), sum(marks[place].end - marks[place].start for place in topic.places())
     if own is None:
         return Planned(topic.name, count, everything, "create")

@@ -15,12 +15,13 @@ from quorumlog.wire.codes import ApiKey
 
 
 def check_replaceable(admin: Admin, topics: Sequence[str]) -> None:
-    """Raises AdminError."""
+    """Raise AdminError if these topics cannot be deleted and then mirrored."""
     if topics and (reasons := [*_forbidden(admin, topics), *_protected(admin, topics), *_with_dead_letters(admin, topics)]):
         raise InvalidInput("topics of this cluster cannot be replaced; nothing was changed").with_details(reasons)
 
 
 def _forbidden(admin: Admin, topics: Sequence[str]) -> Iterator[str]:
+    """Yield a sentence for each topic that the user may not delete."""
     named = [{"name": name} for name in topics]
     body = {"topics": named, "allow_auto_topic_creation": False, "include_topic_authorized_operations": True}
     for one in admin.transport.persist(lambda: admin.transport.send(ApiKey.METADATA, body)).topics:
@@ -29,6 +30,7 @@ def _forbidden(admin: Admin, topics: Sequence[str]) -> Iterator[str]:
 
 
 def _protected(admin: Admin, topics: Sequence[str]) -> Iterator[str]:
+    """Yield a sentence for each topic that the cluster protects from deletion."""
     broker = Resource.broker(min(admin.metadata(()).brokers))
     audit_topic = values_of(admin.configs.describe(broker, [AUDIT_TOPIC])).get(AUDIT_TOPIC)
     for topic in topics:
@@ -37,12 +39,13 @@ def _protected(admin: Admin, topics: Sequence[str]) -> Iterator[str]:
 
 
 def _with_dead_letters(admin: Admin, topics: Sequence[str]) -> Iterator[str]:
+    """Yield a sentence for each dead-letter topic that cannot be mirrored at the cluster's level."""
     for group, topic in dead_letter_topics(admin).items() if admin.features.level() < DISASTER_RECOVERY else ():
         if topic in topics:
             yield f"topic {topic} cannot be mirrored while it is the {DEAD_LETTER_TOPIC} of group {group}"
 
 
 def dead_letter_topics(admin: Admin) -> dict[str, str]:
-    """By group, as far as the user may see them."""
+    """Return the dead-letter topic of each group that has one, as far as the user may see the groups."""
     visible, _ = partly(lambda: admin.configs.describe_all(admin.configs.resources(Kind.GROUP), [DEAD_LETTER_TOPIC]))
     return {group.name: topic for group, settings in visible.items() if (topic := values_of(settings).get(DEAD_LETTER_TOPIC))}

@@ -1,4 +1,4 @@
-"""How far a mirror is. Each node reports the partitions that it leads."""
+"""The progress of a mirror. Each node reports the partitions that it leads."""
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
@@ -22,7 +22,10 @@ REASONS_MAX = 10
 
 @dataclass(frozen=True, slots=True)
 class Status:
-    """`topics` are those that are still mirrored, with the number of such partitions. No field contains a credential."""
+    """The state and the progress of a mirror, merged from the reports of all nodes.
+
+    `topics` are those that are still mirrored, with the number of such partitions. No field contains a credential.
+    """
 
     name: str
     state: str
@@ -38,7 +41,7 @@ class Status:
     positions_ms_ago: Mapping[int, int | None] = field(default_factory=dict)  # by node: since the copied offsets were read
 
     def of(self, topics: Sequence[str]) -> "Status":
-        """With the partitions of these topics only, if any are given."""
+        """Return the status restricted to these topics, or the whole status if none are given."""
         if not topics:
             return self
         partitions = [one for one in self.partitions if one.topic in topics]
@@ -46,7 +49,7 @@ class Status:
         return replace(self, topics=counts, partitions=partitions, lag_records=sum(max(0, one.lag_records) for one in partitions))
 
     def is_synced_within(self, age_ms: float) -> bool:
-        """Whether each node has copied all but the records as the source had it less than so long ago."""
+        """Return whether each node has synchronized everything but the records with the source within the last `age_ms`."""
         ages = [*self.synced_ms_ago.values(), *self.positions_ms_ago.values()]
         return not self.silent_nodes and all(one is not None and one < age_ms for one in ages)
 
@@ -54,11 +57,11 @@ class Status:
         return [one for one in self.partitions if one.state == state]
 
     def stops(self) -> list[str]:
-        """A sentence for each of the first partitions that need an operator."""
+        """Return sentences about the partitions that have stopped and need an operator."""
         return _explained(self.in_state("stopped"), "has stopped")
 
     def troubles(self) -> list[str]:
-        """A sentence for each other thing that keeps the mirror from working."""
+        """Return a sentence for each problem other than a stopped partition that keeps the mirror from working."""
         unreported = sum(self.topics.values()) - len(self.partitions)
         return [
             *(f"node {node} does not respond" for node in self.silent_nodes),
@@ -73,33 +76,33 @@ def resource_of(name: str) -> Resource:
 
 
 def mirror_names(admin: Admin) -> list[str]:
-    """Raises AdminError."""
+    """Return the names of all mirrors. Raises AdminError."""
     if not admin.features.is_quorumlog():
         raise Unsupported(f"the cluster at {admin.servers} has no mirrors: the destination of a mirror must be quorumlog")
     return [one.name for one in admin.configs.resources(Kind.MIRROR)]
 
 
 def require(admin: Admin, name: str) -> None:
-    """Raises NotFound if there is no such mirror."""
+    """Raise NotFound if there is no such mirror."""
     if name not in (names := mirror_names(admin)):
         raise NotFound(unknown("mirror", name, names))
 
 
 def read_status(admin: Admin, name: str, topics: Sequence[str] = ()) -> Status:
-    """Of these topics, or of all. Raises AdminError."""
+    """Check that a mirror exists, and return its status for these topics or for all. Raises AdminError."""
     require(admin, name)
     return selected(status_of(admin, name), topics)
 
 
 def selected(status: Status, topics: Sequence[str]) -> Status:
-    """As `Status.of`, but raises NotFound for a topic that is not mirrored."""
+    """Return the status restricted to these topics. Raises NotFound for a topic that is not mirrored."""
     if strangers := [one for one in topics if one not in status.topics]:
         raise NotFound(f"mirror {status.name!r}: {unknown('mirrored topic', strangers[0], status.topics)}")
     return status.of(topics)
 
 
 def reports_of(admin: Admin, name: str, report: str, nodes: Iterable[int] | None = None) -> dict[int, Any]:
-    """A report about a mirror from each node that responds. Raises AdminError."""
+    """Collect a report about a mirror from each node that responds. Raises AdminError."""
     return admin.transport.try_each(
         admin.metadata(()).brokers if nodes is None else nodes,
         lambda node: admin.configs.state(resource_of(name), report, node=node, timeout_s=TIMEOUT_S),
@@ -107,12 +110,12 @@ def reports_of(admin: Admin, name: str, report: str, nodes: Iterable[int] | None
 
 
 def visible_mirrors(admin: Admin) -> list[Status]:
-    """The status of each mirror. Empty if the cluster cannot have mirrors, or if the user may not see them."""
+    """Return the status of each mirror. Empty if the cluster cannot have mirrors, or if the user may not see them."""
     return if_offered(lambda: [status_of(admin, name) for name in mirror_names(admin)]) or []
 
 
 def status_of(admin: Admin, name: str) -> Status:
-    """The status of a mirror that is known to exist. Raises AdminError."""
+    """Return the status of a mirror that is known to exist. Raises AdminError."""
     resource, nodes = resource_of(name), admin.metadata(()).brokers
     settings = values_of(admin.configs.describe(resource, ["state", "bootstrap.servers"]))
     states = {node: one for node, one in reports_of(admin, name, STATE, nodes).items() if one}
@@ -140,5 +143,6 @@ def status_of(admin: Admin, name: str) -> Status:
 
 
 def _explained(copies: Sequence[Copy], verb: str) -> list[str]:
+    """Return a sentence with the reason for each of the first REASONS_MAX partitions, and one sentence for the rest."""
     named = [f"{one.place} {verb}: {one.reason}" for one in copies[:REASONS_MAX]]
     return named + about_partitions([one.place for one in copies[REASONS_MAX:]], "more")

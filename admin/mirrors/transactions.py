@@ -1,4 +1,4 @@
-"""Names the transactions that a failover may leave in part.
+"""Names the transactions that may be copied only in part after a failover.
 
 A commit marker proves that the source had all records of its transaction. If each partition has caught up since the marker was
 copied, these records are here, and a partition that lacks its own marker shows the transaction as open. So only the open
@@ -22,7 +22,7 @@ MARGIN_S = 0.5  # for the request to arrive
 
 
 def doubtful_transactions(admin: Admin, status: Status, status_age_s: float) -> list[TransactionPart]:
-    """Raises AdminError."""
+    """Return the parts of the transactions that a failover may leave incomplete. Raises AdminError."""
     ages = [ALWAYS_MS if one.complete_ms_ago is None else one.complete_ms_ago for one in status.partitions]
     age_ms = max(ages, default=0) if len(ages) >= sum(status.topics.values()) else ALWAYS_MS
     report = f"{MIRROR_TRANSACTIONS.name}:{age_ms + round(1000 * (status_age_s + MARGIN_S))}"
@@ -32,7 +32,7 @@ def doubtful_transactions(admin: Admin, status: Status, status_age_s: float) -> 
 
 
 def described(parts: Sequence[TransactionPart]) -> Iterator[str]:
-    """A sentence for each producer."""
+    """Yield a sentence for each producer, which says where its transactions are committed or aborted."""
     for producer_id, group in groupby(parts, lambda one: one.producer_id):
         places: dict[bool, list[str]] = {}
         for one in group:

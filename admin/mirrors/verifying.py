@@ -20,7 +20,10 @@ POLL_S = 0.2
 
 @dataclass(frozen=True, slots=True)
 class Verification:
-    """Records that the mirror has not copied yet, or that follow an open transaction, are not compared."""
+    """The result of comparing a mirror with its source.
+
+    Records that the mirror has not copied yet, or that follow an open transaction, are not compared.
+    """
 
     name: str
     partitions: Sequence[Verified]
@@ -50,7 +53,10 @@ def verify(
 def verify_records(
     admin: Admin, name: str, topics: Sequence[str], *, is_whole: bool, stalled_s: float | None, observer: Observer
 ) -> list[Verified]:
-    """Of the partitions that have not stopped. Unless it `is_whole`, a leader skips what it has compared before."""
+    """Have the leaders compare their records with the source's, and return the results of the finished partitions.
+
+    Stopped partitions are not waited for. Unless `is_whole` is set, a leader skips what it has compared before.
+    """
     report = f"{MIRROR_VERIFICATION.name}:{'all' if is_whole else 'new'}:{uuid4().hex}:{','.join(topics)}"
     status, states = _running(read_status(admin, name, topics)), dict[TopicPartition, Verified]()
     _update(states, admin, name, report)
@@ -70,22 +76,26 @@ def verify_records(
 
 
 def record_differences(partitions: Sequence[Verified]) -> list[str]:
+    """Return a sentence for each partition whose records differ from the source's."""
     return [f"{one.place}: {one.difference}" for one in partitions if one.difference]
 
 
 def _show_troubles(status: Status, shown: set[str], observer: Observer) -> None:
+    """Notify the observer of each problem that is not in `shown` yet, and add it there."""
     for trouble in sorted(set(status.troubles()) - shown):
         observer.notify(f"waiting: {trouble}")
         shown.add(trouble)
 
 
 def _running(status: Status) -> Status:
+    """Return the status unchanged. Raises InvalidInput unless the mirror is running."""
     if status.state != RUNNING:
         raise InvalidInput(f"mirror {status.name!r} is {status.state}; only a running one can be compared with its source")
     return status
 
 
 def _update(states: dict[TopicPartition, Verified], admin: Admin, name: str, report: str) -> None:
+    """Merge the nodes' latest verification reports into `states`. A finished result is kept."""
     for node, found in reports_of(admin, name, report).items():
         if found is None:
             raise Unsupported(f"node {node} runs a version that cannot compare a mirror with its source")
@@ -95,6 +105,7 @@ def _update(states: dict[TopicPartition, Verified], admin: Admin, name: str, rep
 
 
 def _is_over(status: Status, states: dict[TopicPartition, Verified]) -> bool:
+    """Return whether all partitions are reported, and each is verified, stopped or ending."""
     is_complete = bool(status.synced_ms_ago) and len(status.partitions) >= sum(status.topics.values())
     finished = {place for place, one in states.items() if one.is_finished}
     return is_complete and all(one.place in finished or one.state in ("stopped", "ending") for one in status.partitions)

@@ -3,7 +3,7 @@
 --command-config FILE       the properties in the file, over those of the environment
 --profile NAME              the properties of the profile
 QUORUMLOG_COMMAND_CONFIG, QUORUMLOG_PROFILE    the same, if the option is not given
-QUORUMLOG_USER ...          over the properties of a file or a profile that the environment or nothing names
+QUORUMLOG_USER ...          over the properties of a file or a profile, unless an option names it
 the profile in use          if no addresses are given either: credentials never go to another cluster by accident
 """
 
@@ -33,24 +33,24 @@ VARIABLES = {
 
 @dataclass(frozen=True, slots=True)
 class PropertySource:
-    """A file or a profile that was named, by an option or in the environment."""
+    """A properties file or a profile, named by an option or in the environment."""
 
     name: str
     is_option: bool
     is_profile: bool = False
 
     def read(self) -> dict[str, str]:
-        """Raises AdminError."""
+        """Read the connection properties of the file or the profile. Raises AdminError."""
         return relevant(Profiles.load().get(self.name)) if self.is_profile else read_file(Path(self.name))
 
     def locate(self, error: PropertyError) -> str:
-        """The message with the name of this source, and the line of a file. A pipe cannot be read again."""
+        """Return the error's message with the name of this source and, for a file, the line. A pipe cannot be read again."""
         is_file = not self.is_profile and os.path.isfile(self.name)
         return located(str(error), read_text(self.name, fallback=JAVA_ENCODING) if is_file else "", self.name)
 
 
 def read_file(path: Path) -> dict[str, str]:
-    """The properties that concern the connection. Raises InvalidInput."""
+    """Read a properties file, and return the properties that concern the connection. Raises InvalidInput."""
     text = read_text(meant_path(str(path)), fallback=JAVA_ENCODING)
     try:
         return relevant(parse_properties(text))
@@ -66,7 +66,10 @@ def choose(
     overrides: Mapping[str, str] | None = None,
     has_login: bool = True,
 ) -> Servers:
-    """The cluster for a command. `overrides` are canonical properties that count more than all others. Raises AdminError."""
+    """Determine the addresses and credentials for a command from its options, the environment and the profiles.
+
+    `overrides` are canonical properties that take precedence over all others. Raises AdminError.
+    """
     overrides = overrides or {}
     if ADDRESSES in overrides:
         addresses, are_given = overrides[ADDRESSES], True
@@ -83,6 +86,9 @@ def choose(
 
 
 def combined(named: Mapping[str, str], is_option: bool, environment: Mapping[str, str]) -> dict[str, str]:
-    """Properties of a file or a profile, and of single variables. What an option names counts more."""
+    """Merge the properties of a file or a profile with those of environment variables.
+
+    If an option named the file or profile, its properties take precedence. Otherwise the variables do.
+    """
     variables = {name: environment[variable] for variable, name in VARIABLES.items() if environment.get(variable)}
     return {**variables, **named} if is_option else {**named, **variables}

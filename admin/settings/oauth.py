@@ -18,11 +18,11 @@ HEADERS = {"User-Agent": "quorumlog", "Accept": "application/json"}  # web firew
 
 
 class TokenError(Exception):
-    """The provider gives no token. The message contains no secret."""
+    """The identity provider did not issue a token. The message contains no secret."""
 
 
 class ProviderUnavailable(TokenError):
-    """The provider has not judged the credentials."""
+    """The identity provider could not be reached or has failed, so the credentials may still be valid."""
 
 
 class Token(NamedTuple):
@@ -31,7 +31,11 @@ class Token(NamedTuple):
 
 
 class TokenSource:
-    """Keeps a token until shortly before its end, or until its end if the provider is unavailable. Several threads may use it."""
+    """Requests access tokens from an identity provider, and caches the current one.
+
+    A token is kept until shortly before it expires, or until it expires if the provider is unavailable. Several threads may use
+    the source.
+    """
 
     def __init__(self, url: str, client_id: str, client_secret: str, scope: str, audience: str = "") -> None:
         self._url = url
@@ -44,7 +48,7 @@ class TokenSource:
         self._renews_at = 0.0
 
     def token(self) -> Token:
-        """Raises TokenError."""
+        """Return the cached token, or request a new one if its renewal is due. Raises TokenError."""
         with self._lock:
             if self.held is None or time.time() > self._renews_at:
                 try:
@@ -73,6 +77,7 @@ class TokenSource:
         raise kind(f"no token from {self._url}: status {status}, {self._reason_in(body)}")
 
     def _post(self) -> tuple[int, bytes]:
+        """Send the token request to the provider, and return the HTTP status and the body."""
         import urllib.error
         import urllib.request  # most clients need no token, and it costs a tenth of the start of a command
 
@@ -86,7 +91,10 @@ class TokenSource:
             return response.status, response.read(ANSWER_BYTES_MAX)
 
     def _reason_in(self, body: bytes) -> str:
-        """The error of RFC 6749, section 5.2. Nothing else of a response is shown, because it might contain a token."""
+        """Extract the error of RFC 6749, section 5.2, from a response, with secrets masked.
+
+        Nothing else of a response is shown, because it might contain a token.
+        """
         try:
             answer = json.loads(body)
             reason = ": ".join(str(answer[name]) for name in ("error", "error_description") if answer.get(name))
@@ -98,7 +106,7 @@ class TokenSource:
 
 
 class GivenTokens:
-    """The latest tokens that one user has brought. Clients log in with the one that lasts longest."""
+    """The latest tokens that one user has presented. Clients log in with the one that expires last."""
 
     def __init__(self, first: Token) -> None:
         self.held = first
@@ -106,6 +114,7 @@ class GivenTokens:
         self._lock = threading.Lock()
 
     def add(self, token: Token) -> None:
+        """Remember a token. Beyond GIVEN_MAX tokens, forget the one that was presented least recently."""
         with self._lock:
             self._given[token.text] = self._given.pop(token.text, token)
             if len(self._given) > GIVEN_MAX:
@@ -113,7 +122,7 @@ class GivenTokens:
             self._choose()
 
     def discard(self, refused: Token) -> bool:
-        """Whether another one is left."""
+        """Forget a refused token and all expired ones, and return whether another token is left."""
         with self._lock:
             self._given = {
                 text: one for text, one in self._given.items() if text != refused.text and one.expires_at > time.time()

@@ -23,7 +23,7 @@ from quorumlog.host.files import replace_file, sync_file
 
 @dataclass(slots=True)
 class Profiles:
-    """What the file contains. `current` applies to commands that name neither addresses nor a profile."""
+    """The contents of the profiles file. `current` applies to commands that name neither addresses nor a profile."""
 
     path: Path
     current: str = ""
@@ -31,7 +31,7 @@ class Profiles:
 
     @classmethod
     def load(cls, path: Path | None = None) -> Self:
-        """Empty if there is no file. Raises InvalidInput if it cannot be read."""
+        """Read the profiles file. The result is empty if there is no file. Raises InvalidInput if it cannot be read."""
         path = path or default_path()
         try:
             path.stat()
@@ -46,13 +46,13 @@ class Profiles:
         return cls(path, str(current), {name: dict(_flat(held)) for name, held in tables.items()})
 
     def get(self, name: str) -> Mapping[str, str]:
-        """Raises NotFound for a profile that does not exist."""
+        """Return the properties of a profile. Raises NotFound for a profile that does not exist."""
         if name not in self.by_name:
             raise NotFound(unknown("profile", name, self.by_name))
         return self.by_name[name]
 
     def save(self) -> None:
-        """Replace the file. At no time can others read it."""
+        """Write the profiles, replacing the file atomically. At no time can other users read it."""
         draft = self.path.with_name(f".{self.path.name}.{os.getpid()}")
         try:
             data = self._text().encode()
@@ -83,7 +83,10 @@ def default_path() -> Path:
 
 
 def _flat(table: Mapping[str, Any], prefix: str = "") -> Iterator[tuple[str, str]]:
-    """Without quotation marks, a name with dots is a nest of tables in TOML. A list means values with commas between them."""
+    """Yield the properties in a TOML table as pairs of a dotted name and a text value.
+
+    TOML parses an unquoted name with dots as nested tables. A list becomes its values with commas between them.
+    """
     for key, value in table.items():
         if isinstance(value, dict):
             yield from _flat(value, f"{prefix}{key}.")
@@ -92,5 +95,5 @@ def _flat(table: Mapping[str, Any], prefix: str = "") -> Iterator[tuple[str, str
 
 
 def _quoted(text: str) -> str:
-    """A JSON string is a TOML basic string, but for one character."""
+    """Quote text as a TOML basic string. That is a JSON string, except that DEL must be escaped."""
     return json.dumps(text, ensure_ascii=False).replace("\x7f", "\\u007f")

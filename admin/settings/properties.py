@@ -22,14 +22,17 @@ class PropertyError(InvalidInput):
 
 
 def as_text(value: object) -> str:
-    """A value of Python as Kafka spells it in properties and settings."""
+    """Format a Python value as Kafka spells it in properties and settings."""
     if isinstance(value, list | tuple):
         return ",".join(map(as_text, value))
     return str(value).lower() if isinstance(value, bool) else str(value)
 
 
 def parse_properties(text: str) -> dict[str, str]:
-    """The properties by name, without unescaped blanks around their values. Of two with the same name the last one counts."""
+    """Parse the text of a properties file into values by name.
+
+    Unescaped blanks around a value are removed. If a name occurs twice, the last value counts.
+    """
     found = {}
     for line in _logical_lines(text):
         match = ENTRY.fullmatch(line)
@@ -39,13 +42,16 @@ def parse_properties(text: str) -> dict[str, str]:
 
 
 def _trimmed(value: str) -> str:
-    """An escaped blank at the end stays: a password may have one."""
+    """Remove the trailing blanks of a value. An escaped blank stays: a password may end with one."""
     rest = value.rstrip(BLANKS)
     return value[: len(rest) + (len(rest) - len(rest.rstrip("\\"))) % 2]
 
 
 def _logical_lines(text: str) -> Iterator[str]:
-    """Without comments and empty lines. A backslash at the end of a line continues it."""
+    """Yield the logical lines of a properties file, without comments and empty lines.
+
+    A backslash at the end of a line continues it.
+    """
     held = ""
     for line in re.split(r"\r\n|[\r\n]", text):
         stripped = line.lstrip()
@@ -73,7 +79,7 @@ def _unescaped(text: str) -> str:
 
 
 def parse_login(text: str) -> dict[str, str]:
-    """The options of a login module: `MODULE required username="alice" password="...";`. Raises PropertyError."""
+    """Parse the options of a login module: `MODULE required username="alice" password="...";`. Raises PropertyError."""
     module = LOGIN_MODULE.fullmatch(LOGIN_COMMENT.sub(lambda match: match[1] or " ", text).strip())
     rest = module[1].removesuffix(";") if module else ""
     found = {}
@@ -86,5 +92,5 @@ def parse_login(text: str) -> dict[str, str]:
 
 
 def without_password(urls: str) -> str:
-    """For people: one or more URLs, also malformed ones, without what stands before the @ of each."""
+    """Hide the login before the @ in one or more URLs, also in malformed ones."""
     return ",".join(LOGIN_IN_URL.sub(r"\1(hidden)@", url) for url in re.split(r",(?=\s*\w+://)", urls))

@@ -84,7 +84,7 @@ TOKEN_POLL_S = 2.0
 
 @dataclass(frozen=True, slots=True)
 class Security:
-    """How a client connects. Without anything: in the clear, as nobody."""
+    """The TLS and SASL settings with which a client connects. The default is plaintext without a login."""
 
     protocol: str = "PLAINTEXT"
     ca_file: str | None = None  # None: the CAs that this machine trusts
@@ -112,7 +112,7 @@ class Security:
         return self.protocol.startswith("SASL")
 
     def tls_context(self) -> "ssl.SSLContext":
-        """Raises OSError (also ssl.SSLError) for files that cannot be used."""
+        """Build the client's TLS context. Raises OSError (also ssl.SSLError) for files that cannot be used."""
         import ssl
 
         file, folder = (None, self.ca_file) if os.path.isdir(self.ca_file or "") else (self.ca_file, None)
@@ -131,7 +131,7 @@ OPEN = Security()
 
 @dataclass(frozen=True, slots=True)
 class Servers:
-    """Some nodes of a cluster. As text, only their addresses."""
+    """The addresses of some nodes of a cluster, with the settings to connect to them. `str` shows only the addresses."""
 
     addresses: str  # HOST:PORT, separated by commas
     security: Security = OPEN
@@ -143,14 +143,14 @@ class Servers:
         return self.addresses
 
     def at(self, addresses: Iterable[str]) -> "Servers":
-        """Other nodes of the same cluster."""
+        """Return a copy with other addresses of the same cluster, and the same settings."""
         return replace(self, addresses=",".join(addresses))
 
 
 def relevant(given: Mapping[str, str]) -> dict[str, str]:
-    """Of the properties of a Kafka client, those that concern the connection, as `canonical` returns them.
+    """Select the properties of a Kafka client that concern the connection, in the form that `canonical` returns.
 
-    Kafka's tools ignore the others, too. Raises PropertyError for a name that looks like a typing error of one that counts.
+    Kafka's tools ignore the others, too. Raises PropertyError for a name that looks like a misspelling of a relevant one.
     """
     import difflib
 
@@ -169,7 +169,10 @@ def relevant(given: Mapping[str, str]) -> dict[str, str]:
 
 
 def canonical(given: Mapping[str, str]) -> dict[str, str]:
-    """The properties under one name each, and `sasl.jaas.config` as its parts. Raises PropertyError for unknown ones."""
+    """Rename each property to its one canonical name, and split `sasl.jaas.config` into its parts.
+
+    Raises PropertyError for unknown ones.
+    """
     if unsupported := sorted(given.keys() & UNSUPPORTED.keys()):
         raise PropertyError(f"{unsupported[0]} is not supported: {UNSUPPORTED[unsupported[0]]}")
     if unknown := sorted({name if PROPERTY_NAME.fullmatch(name) else "(hidden)" for name in given if name not in NAMES}):
@@ -185,7 +188,10 @@ def canonical(given: Mapping[str, str]) -> dict[str, str]:
 
 
 def read_security(properties: Mapping[str, str], *, has_login: bool = True) -> Security:
-    """What canonical properties say. Without `has_login`, the caller adds a user and a password later. Raises PropertyError."""
+    """Build and validate the `Security` that canonical properties describe.
+
+    Without `has_login`, the caller adds a user and a password later. Raises PropertyError.
+    """
     mechanism = _one_of(properties, "sasl.mechanism", MECHANISMS, MECHANISMS[0])
     user, password = CREDENTIALS[mechanism == OAUTHBEARER]
     protocol = _one_of(properties, "security.protocol", PROTOCOLS, protocol_of(properties))
@@ -211,7 +217,7 @@ def read_security(properties: Mapping[str, str], *, has_login: bool = True) -> S
 
 
 def servers_of(given: "str | Sequence[str] | Mapping[str, object] | Servers") -> Servers:
-    """From addresses, or from client properties. Raises PropertyError."""
+    """Build `Servers` from addresses or from client properties. Raises PropertyError."""
     if isinstance(given, Servers):
         return given
     named = given if isinstance(given, Mapping) else {ADDRESSES: given}
@@ -223,6 +229,7 @@ def servers_of(given: "str | Sequence[str] | Mapping[str, object] | Servers") ->
 
 
 def _one_of(properties: Mapping[str, str], name: str, allowed: Iterable[str], default: str) -> str:
+    """Return a property's value in upper case. Raises PropertyError unless it is one of the allowed values."""
     value = properties.get(name, default).strip().upper()
     if value not in allowed:
         raise PropertyError(f"{name} is {value}; allowed are {', '.join(allowed)}")
@@ -249,7 +256,7 @@ def _path(properties: Mapping[str, str], name: str) -> str | None:
 
 
 def _pem(text: str) -> str:
-    """Continued lines of properties have lost their line ends."""
+    """Reformat the certificates in a property's value as valid PEM. Continued lines have lost their line ends."""
     blocks = re.findall(r"-----BEGIN CERTIFICATE-----([A-Za-z0-9+/=\s]*)-----END CERTIFICATE-----", text)
     if text and not blocks:
         raise PropertyError("ssl.ca.pem or ssl.truststore.certificates has no certificate in PEM")
@@ -258,7 +265,10 @@ def _pem(text: str) -> str:
 
 
 def protocol_of(properties: Mapping[str, str]) -> str:
-    """Credentials never go over the network in the clear unless a property says so."""
+    """Return the security protocol that the properties name or imply.
+
+    Credentials never go over the network in the clear unless a property says so.
+    """
     if "security.protocol" in properties:
         return properties["security.protocol"].upper()
     if "sasl.username" in properties or "sasl.oauthbearer.client.id" in properties:
@@ -267,6 +277,7 @@ def protocol_of(properties: Mapping[str, str]) -> str:
 
 
 def _check(security: Security) -> None:
+    """Raise PropertyError if credentials are missing, or if the TLS files cannot be used."""
     if security.uses_sasl and security.mechanism == OAUTHBEARER:
         _check_provider(security)
     elif security.uses_sasl and not (security.user and security.password):
@@ -284,6 +295,7 @@ def _check(security: Security) -> None:
 
 
 def _check_provider(security: Security) -> None:
+    """Raise PropertyError unless the identity provider has a safe URL, and the client has an id and a secret."""
     try:
         url = urlsplit(security.token_url)
         is_safe = "@" not in url.netloc and (url.scheme == "https" or (url.scheme == "http" and url.hostname in LOOPBACK))
@@ -297,7 +309,7 @@ def _check_provider(security: Security) -> None:
 
 
 def token_source(security: Security) -> TokenSource | GivenTokens:
-    """One for all clients of a command, so that they share a token."""
+    """Return the token source for these settings. All clients of a command get the same one, and so share a token."""
     return security.tokens or _shared_token_source(security)
 
 
@@ -309,7 +321,10 @@ _shared_token_source = lru_cache(maxsize=8)(new_token_source)
 
 
 def _token_for_librdkafka(security: Security) -> Token:
-    """A server's poll must neither wait for the provider nor fail. While a token is expired, librdkafka requests it again."""
+    """Return the token for librdkafka's OAuth callback.
+
+    A server's poll must neither wait for the provider nor fail. While a token is expired, librdkafka requests it again.
+    """
     if security.tokens is None or (held := security.tokens.held) is None:
         return token_source(security).token()
     if isinstance(security.tokens, GivenTokens):  # the cluster may refuse it before it expires
@@ -318,7 +333,7 @@ def _token_for_librdkafka(security: Security) -> Token:
 
 
 def without_secrets(properties: Mapping[str, str]) -> dict[str, str]:
-    """For people. A property that is unknown here may be a secret, too."""
+    """Return the properties for display, with secrets hidden. Unknown properties are hidden too, as they may be secrets."""
     shown = set(NAMES) - SECRETS - {LOGIN}
     return {
         name: "(hidden)" if name not in shown else without_password(value) if name.endswith(".url") else value
@@ -327,7 +342,7 @@ def without_secrets(properties: Mapping[str, str]) -> dict[str, str]:
 
 
 def librdkafka_settings(security: Security) -> dict[str, Any]:
-    """For the clients of confluent-kafka."""
+    """Translate the security settings into the configuration of a confluent-kafka client."""
     settings: dict[str, Any] = {"security.protocol": security.protocol}
     if security.uses_tls:
         settings |= {

@@ -1,4 +1,4 @@
-"""What a user does with a subscription. Each function raises AdminError."""
+"""Creates, changes, pauses and deletes push subscriptions. Each function raises AdminError."""
 
 import contextlib
 import logging
@@ -50,7 +50,7 @@ Values = Mapping[str, str | float | None]
 
 @dataclass(frozen=True, slots=True)
 class Endpoint:
-    """Where and how records are posted. None leaves a setting as it is, or at its default."""
+    """The URL to which a subscription posts records, and how it posts them. None leaves a setting as it is, or at its default."""
 
     url: str | None = None
     filter: Sequence[tuple[str, str]] | None = None
@@ -60,6 +60,7 @@ class Endpoint:
     authorization: str | None = field(default=None, repr=False)  # the value of that header; an empty one removes it
 
     def settings(self) -> Values:
+        """Return the settings of the subscription that this endpoint sets or removes."""
         given = {
             "url": self.url,
             "filter": None if self.filter is None else urlencode(self.filter, safe="*"),
@@ -78,7 +79,7 @@ class Endpoint:
 
 @dataclass(frozen=True, slots=True)
 class SubscriptionSpec:
-    """A new subscription. Without `start`, a group that exists continues, and a new one begins at the end."""
+    """The definition of a new subscription. Without `start`, a group that exists continues, and a new one begins at the end."""
 
     name: str
     topic: str
@@ -92,6 +93,7 @@ class SubscriptionSpec:
     secret: str | None = field(default=None, repr=False)
 
     def group_settings(self) -> Values:
+        """Return the settings for the subscription's share group."""
         return {
             "share.isolation.level": "read_committed",
             "share.renew.acknowledge.enable": "true",
@@ -104,7 +106,10 @@ class SubscriptionSpec:
 
 
 def create(admin: Admin, spec: SubscriptionSpec) -> str:
-    """Returns the secret. The subscription is stored first, and paused: that takes its name, and checks the permissions."""
+    """Create and start a subscription, and return its signing secret.
+
+    The subscription is first stored as paused: that reserves its name, and checks the permissions.
+    """
     _check_name_is_free(admin, spec.name)
     topic, secret = admin.topics.describe(spec.topic), spec.secret or _new_secret()
     check_group_settings(admin.configs, spec.name, spec.group_settings())
@@ -121,20 +126,23 @@ def create(admin: Admin, spec: SubscriptionSpec) -> str:
 
 
 def alter(admin: Admin, name: str, endpoint: Endpoint) -> None:
-    """The position, the state and the secret stay. A user that gives the URL becomes the owner."""
+    """Change the endpoint of a subscription.
+
+    The position, the state and the secret stay. A user that gives the URL becomes the owner.
+    """
     held = read_subscription(admin, name)
     ended = {OUTAGE: None} if endpoint.url else {}
     admin.configs.alter(resource_of(name), {"topic": held.topic, **ended, **endpoint.settings()})
 
 
 def pause(admin: Admin, name: str) -> None:
-    """The gateways notice it within seconds, and finish their open requests."""
+    """Pause a subscription. The gateways notice it within seconds, and finish their open requests."""
     read_subscription(admin, name)
     admin.configs.alter(resource_of(name), {"state": PAUSED, OUTAGE: None})
 
 
 def resume(admin: Admin, name: str) -> None:
-    """Also if it is disabled, or if its topic was created again."""
+    """Set a subscription running again, also if it is disabled or its topic was recreated."""
     topic = admin.topics.describe(read_subscription(admin, name).topic)
     admin.configs.alter(resource_of(name), {**_bound_to(topic), "state": RUNNING, "last.failure": None, OUTAGE: None})
 
@@ -148,9 +156,10 @@ def rotate(
     validate_only: bool = False,
     warn: Callable[[str], None] = log.warning,
 ) -> str:
-    """Returns the new secret. The present one signs, too, for `overlap_ms`. With 0, all old secrets stop signing.
+    """Replace the signing secret of a subscription, and return the new secret.
 
-    Otherwise earlier ones keep their overlaps. `warn` is called if the cluster cannot store them all.
+    The present secret keeps signing, too, for `overlap_ms`. With 0, all old secrets stop signing. Otherwise earlier ones keep
+    their overlaps. `warn` is called if the cluster cannot store them all.
     """
     topic, secret = read_subscription(admin, name).topic, secret or _new_secret()
     held, errors = read_secrets(admin, [name])
@@ -173,7 +182,10 @@ def rotate(
 
 
 def delete(admin: Admin, name: str) -> None:
-    """With its group, but not its dead letters. The subscription goes last, so that a deletion that fails can be repeated."""
+    """Delete a subscription and its share group, but not its dead-letter topic.
+
+    The subscription is deleted last, so that a deletion that fails can be repeated.
+    """
     pause(admin, name)
     _delete_group(admin, name)
     _clear(admin, Resource.group(name))
@@ -181,7 +193,10 @@ def delete(admin: Admin, name: str) -> None:
 
 
 def _delete_group(admin: Admin, name: str) -> None:
-    """A user who may no longer describe the topic cannot see the members, and just tries."""
+    """Wait until the gateways have left the share group, and delete it.
+
+    A user who may no longer describe the topic cannot see the members, so the deletion is just tried.
+    """
     deadline = time.monotonic() + LEAVING_S
     while True:
         group = if_permitted(lambda: admin.groups.find(name))
@@ -205,7 +220,10 @@ def _check_name_is_free(admin: Admin, name: str) -> None:
 
 
 def _prepare_group(admin: Admin, spec: SubscriptionSpec, topic: Topic) -> None:
-    """The position is stored now, so that the records count that are written before a gateway runs."""
+    """Set up a new subscription's share group: its dead-letter topic, its settings and its position.
+
+    The position is stored now, so that records which are written before a gateway runs are delivered.
+    """
     places, held = topic.places(), offsets_of(admin, spec.name)
     is_continued = spec.start is None and not held.keys().isdisjoint(places)
     offsets = {} if is_continued else plan_reset(admin, spec.start or LATEST, places, held, round(time.time() * 1000))
@@ -222,10 +240,12 @@ def _prepare_group(admin: Admin, spec: SubscriptionSpec, topic: Topic) -> None:
 
 
 def _bound_to(topic: Topic) -> Values:
+    """Return the settings that bind a subscription to a topic by name and id."""
     return {"topic": topic.name, "topic.id": str(topic.id)}
 
 
 def _clear(admin: Admin, resource: Resource) -> None:
+    """Delete all settings of a resource."""
     admin.configs.alter(resource, dict.fromkeys(admin.configs.describe(resource)))
 
 

@@ -1,6 +1,6 @@
-"""The `webhook-id` of a record. It follows from the record's place, unless the record is a copy that a replay has appended.
+"""The `webhook-id` of a record. It follows from the record's position, unless the record is a copy that a replay has appended.
 
-The place includes the id of the topic to which the record was first written, so that a mirror does not change it.
+The position includes the id of the topic to which the record was first written, so that a mirror does not change it.
 
 A copy has one header for each subscription, with the id of its original. Receivers drop a record whose id they know, so a forged
 id could suppress another record. The header is therefore signed with the subscription's secret, together with the contents.
@@ -29,12 +29,12 @@ class Origins(NamedTuple):
     forks: Mapping[str, Sequence[Fork]]
 
     def of(self, topic_id: str, place: tuple[int, int]) -> str:
-        """The topic id for `webhook_id`."""
+        """Return the id of the topic to which the record at this partition and offset was first written, for `webhook_id`."""
         return str(origin(forks, UUID(topic_id), *place)) if (forks := self.forks.get(topic_id)) else topic_id
 
 
 def read_origins(admin: Admin, subscription: str) -> Origins:
-    """One attempt. Raises AdminError."""
+    """Read the lineage of a subscription's topic, without retries. Raises AdminError."""
     if not (report := admin.configs.state(resource_of(subscription), LINEAGE.name)):
         return Origins({})
     forks = forks_in(report)
@@ -42,6 +42,7 @@ def read_origins(admin: Admin, subscription: str) -> Origins:
 
 
 def webhook_id(subscription: str, topic_id: UUID | str, place: tuple[int, int], record: Record, secrets: Sequence[str]) -> str:
+    """Return the id by which receivers deduplicate a record: its original's if it is a signed copy, or else a hash."""
     claims = [value for name, value in record.headers if name == COPY_OF and value]
     for key in (_key(subscription, record, secret) for secret in secrets if claims):
         for claim in claims:
@@ -53,14 +54,17 @@ def webhook_id(subscription: str, topic_id: UUID | str, place: tuple[int, int], 
 
 
 def copy_header(subscription: str, original_id: str, copy: Record, secret: str) -> tuple[str, bytes]:
+    """Build the signed header that identifies a replayed copy with its original's webhook id."""
     return COPY_OF, _signed(original_id.encode(), _key(subscription, copy, secret))
 
 
 def _signed(message_id: bytes, key: bytes) -> bytes:
+    """Return the message id, followed by a space and its HMAC in hexadecimal."""
     return b"%s %s" % (message_id, hmac.digest(key, message_id, "sha256").hex().encode())
 
 
 def _key(subscription: str, record: Record, secret: str) -> bytes:
+    """Derive the key that signs a copy's header from the secret, the subscription and the record's contents."""
     digest = hmac.new(secret.encode(), digestmod="sha256")
     headers = [(name.encode(errors="surrogateescape"), value) for name, value in record.headers if name != COPY_OF]
     for part in (subscription.encode(), record.key, record.value, *(part for header in headers for part in header)):

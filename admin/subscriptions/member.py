@@ -46,7 +46,7 @@ class RecordPosition(NamedTuple):
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Locked:
-    """A record that the member holds. `attempt` counts from 1."""
+    """A record that is locked for this member. `attempt` counts from 1."""
 
     place: RecordPosition
     attempt: int
@@ -58,13 +58,18 @@ class Locked:
 
     @property
     def size(self) -> int:
+        """The bytes of the record's key, value and headers."""
         record = self.record
         return len(record.key or b"") + len(record.value or b"") + sum(len(key) + len(one or b"") for key, one in record.headers)
 
 
 @dataclass(slots=True)
 class Answer:
-    """`settled` are locked offsets without a readable record. The locks in the partitions of `errors` may have ended."""
+    """The result of one ShareFetch: the newly locked records, the duration of their locks, and errors by partition.
+
+    `settled` has the locked offsets without a readable record, each with its acknowledgment. The locks in the partitions of
+    `errors` may have ended.
+    """
 
     lock_s: float
     locked: list[Locked] = field(default_factory=list)
@@ -73,7 +78,7 @@ class Answer:
 
 
 class Member:
-    """Lives from the first heartbeat until it leaves.
+    """The membership in a share group, from the first heartbeat until the member leaves.
 
     It reads the partitions of all members. So nothing waits for the end of the session of a member that was killed.
     """
@@ -84,7 +89,7 @@ class Member:
         self._epoch = JOIN_EPOCH
 
     def heartbeat(self) -> float:
-        """One attempt. Returns the seconds until the next. Raises AdminError."""
+        """Send one heartbeat, joining the group if necessary, and return the seconds until the next. Raises AdminError."""
         try:
             response = self._send(self._epoch)
         except Refused as error:
@@ -95,21 +100,26 @@ class Member:
         return float(response.heartbeat_interval_ms / 1000)
 
     def partitions(self) -> set[int]:
-        """Those that any member has. After a growth in order, none has a new one before its parent is finished."""
+        """Return the partitions of the topic that are assigned to any member of the group.
+
+        After a growth in order, no member has a new partition before its parent is finished.
+        """
         response = self._request(ApiKey.SHARE_GROUP_DESCRIBE, {"group_ids": [self.group]})
         members = checked(response.groups[0], f"group {self.group!r}").members
         topics = [one for member in members for one in member.assignment.topic_partitions if one.topic_name == self._topic]
         return {number for topic in topics for number in topic.partitions}
 
     def leave(self) -> None:
-        """One attempt. Raises AdminError."""
+        """Leave the group. The request is not retried. Raises AdminError."""
         self._send(LEAVE_EPOCH)
 
     def _send(self, epoch: int) -> Struct:
+        """Send a heartbeat with this member epoch."""
         body = {"group_id": self.group, "member_id": self.id, "member_epoch": epoch, "subscribed_topic_names": [self._topic]}
         return self._request(ApiKey.SHARE_GROUP_HEARTBEAT, body)
 
     def _request(self, api: ApiKey, body: Mapping[str, object]) -> Struct:
+        """Send one request to the group's coordinator. Raises AdminError."""
         transport = self.admin.transport
         if isinstance(node := transport.coordinators([self.group])[self.group], AdminError):
             raise node
@@ -117,10 +127,13 @@ class Member:
 
 
 class Session:
-    """A member's connection to one leader. Used by one thread at a time. Closing it ends the locks on that node."""
+    """A member's share session with one leader, on its own connection.
+
+    Used by one thread at a time. Closing it ends the locks on that node.
+    """
 
     def __init__(self, member: Member, address: str, topic_id: UUID) -> None:
-        """Raises AdminError."""
+        """Connect to the leader. Raises AdminError."""
         self._member, self._topic_id = member, topic_id
         self._connection = Connection(address, member.admin.servers.security, CLIENT_ID, CONNECT_TIMEOUT_S)
         self._partitions: frozenset[int] = frozenset()
@@ -128,7 +141,7 @@ class Session:
 
     @property
     def is_open(self) -> bool:
-        """The first exchange opens the session, and cannot have acknowledgments."""
+        """Whether the first exchange has opened the session. That exchange cannot carry acknowledgments."""
         return self._epoch > 0
 
     def exchange(
@@ -139,7 +152,10 @@ class Session:
         records_max: int,
         wait_s: float,
     ) -> Answer:
-        """Acknowledge, and lock more records, unless locks are renewed. After an AdminError, the session must be closed."""
+        """Send acknowledgments, and fetch and lock more records.
+
+        A request that renews locks fetches nothing. After an AdminError, the session must be closed.
+        """
         if self._connection.is_login_due:
             self._connection.renew_login(REQUEST_TIMEOUT_S)
         renews = Acknowledgment.RENEW in acknowledgments.values()
@@ -169,7 +185,7 @@ class Session:
 
 
 def _batches(partition: int, acknowledgments: Mapping[RecordPosition, Acknowledgment]) -> Iterator[dict[str, object]]:
-    """One for each run of adjacent offsets with the same acknowledgment."""
+    """Yield an acknowledgment batch for each run of adjacent offsets of a partition with the same acknowledgment."""
     ordered = sorted((place.offset, kind) for place, kind in acknowledgments.items() if place.partition == partition)
     for (_, kind), run in groupby(enumerate(ordered), lambda item: (item[1][0] - item[0], item[1][1])):
         offsets = [offset for _, (offset, _) in run]
@@ -188,6 +204,10 @@ def _answer(response: Struct) -> Answer:
 
 
 def _add_records(answer: Answer, partition: int, data: bytes, acquired: Sequence[Struct]) -> None:
+    """Add the acquired records of one partition to the answer.
+
+    An acquired offset without a record is settled as a gap, or as rejected if its batch cannot be decoded.
+    """
     attempts = {offset: one.delivery_count for one in acquired for offset in range(one.first_offset, one.last_offset + 1)}
     offsets = sorted(attempts)
     for position, header in iterate_headers(data):

@@ -1,4 +1,4 @@
-"""How far a subscription is: its settings, and what its share group knows."""
+"""The status of a subscription: its settings, and the progress of its share group."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -14,9 +14,10 @@ from .stored import Failure, Outage, Subscription
 
 @dataclass(frozen=True, slots=True)
 class Status:
-    """`backlog` counts unfinished records, and is None if a leader does not respond. `failed` have become dead letters.
+    """The settings and the delivery progress of a subscription.
 
-    `backlog` and `gateways` can also be None for a user who may not describe the topic.
+    `backlog` counts unfinished records, and is None if a leader does not respond. `failed` counts those that have become
+    dead-letter records. `backlog` and `gateways` can also be None for a user who may not describe the topic.
     """
 
     name: str

@@ -23,13 +23,15 @@ FAILURE_CHARACTERS_MAX = 500
 
 @dataclass(frozen=True, slots=True)
 class Failure:
+    """A failed delivery that a gateway has reported: its Unix time and its reason."""
+
     at_ms: int
     reason: str
 
 
 @dataclass(frozen=True, slots=True)
 class Outage:
-    """The receiver has accepted none `of` the CONNECTIONS or REQUESTS since that time."""
+    """A period since `since_ms` in which the receiver has accepted nothing. `of` is CONNECTIONS or REQUESTS."""
 
     since_ms: int
     of: str
@@ -37,7 +39,10 @@ class Outage:
 
 @dataclass(frozen=True, slots=True)
 class Subscription:
-    """`filter` has pairs of a header's name and a value that it may have."""
+    """The stored settings of a push subscription, without its secrets.
+
+    `filter` has pairs of a header's name and a value that it may have.
+    """
 
     name: str
     id: str
@@ -56,13 +61,16 @@ class Subscription:
 
     @property
     def principal(self) -> str | None:
-        """Of its owner, such as User:ann."""
+        """The principal of the subscription's owner, such as User:ann."""
         return self.owner and unquote(self.owner.split()[0])
 
 
 @dataclass(frozen=True, slots=True)
 class Secrets:
-    """After a rotation, the old secret signs, too, for a time. `older` has the ends and the secrets of earlier rotations."""
+    """The signing secrets of a subscription, and its Authorization header.
+
+    After a rotation, `old` also signs until `old_until_ms`. `older` has the expiry times and secrets of earlier rotations.
+    """
 
     current: str = field(repr=False)
     old: str = field(default="", repr=False)
@@ -71,10 +79,11 @@ class Secrets:
     authorization: str = field(default="", repr=False)
 
     def overlaps_at(self, now_s: float) -> list[tuple[int, str]]:
-        """The old secrets that still sign, each after its end in Unix milliseconds."""
+        """Return the old secrets that still sign, as pairs of the expiry in Unix milliseconds and the secret."""
         return [(end_ms, one) for end_ms, one in ((self.old_until_ms, self.old), *self.older) if one and now_s * 1000 < end_ms]
 
     def valid_at(self, now_s: float) -> list[str]:
+        """Return all secrets that sign at this time, the current one first."""
         return [self.current, *(secret for _, secret in self.overlaps_at(now_s))]
 
 
@@ -83,7 +92,7 @@ def resource_of(name: str) -> Resource:
 
 
 def subscription_names(admin: Admin) -> list[str]:
-    """Of all subscriptions. Needs DESCRIBE_CONFIGS for the cluster."""
+    """Return the names of all subscriptions. Needs DESCRIBE_CONFIGS for the cluster."""
     try:
         return [one.name for one in admin.configs.resources(Kind.SUBSCRIPTION)]
     except AdminError as error:
@@ -93,7 +102,7 @@ def subscription_names(admin: Admin) -> list[str]:
 
 
 def visible_subscriptions(admin: Admin) -> list[Subscription]:
-    """Those that the user may describe, in the order of their names."""
+    """Return the subscriptions that the user may describe, in the order of their names."""
     if (names := if_permitted(lambda: subscription_names(admin))) is None:
         names = [one.id for one in admin.groups.all().values() if one.type == SHARE]
     found, errors = read_subscriptions(admin, names)
@@ -103,7 +112,7 @@ def visible_subscriptions(admin: Admin) -> list[Subscription]:
 
 
 def read_subscriptions(admin: Admin, names: Iterable[str]) -> tuple[dict[str, Subscription], dict[str, AdminError]]:
-    """Those that exist, and the errors of those that cannot be read."""
+    """Read the named subscriptions. Return those that exist, and the errors of those that cannot be read."""
     described, errors = partly(lambda: admin.configs.describe_all(map(resource_of, names)))
     found = {one.name: _subscription(one.name, values_of(settings)) for one, settings in described.items() if settings}
     return found, {one.name: error for one, error in errors.items()}
@@ -117,14 +126,17 @@ def find_subscription(admin: Admin, name: str) -> Subscription | None:
 
 
 def read_subscription(admin: Admin, name: str) -> Subscription:
-    """Raises NotFound, with a similar name if there is one."""
+    """Read one subscription. Raises NotFound, with a similar name if there is one."""
     if (found := find_subscription(admin, name)) is None:
         raise NotFound(unknown("subscription", name, [one.name for one in visible_subscriptions(admin)]))
     return found
 
 
 def read_secrets(admin: Admin, names: Iterable[str]) -> tuple[dict[str, Secrets], dict[str, AdminError]]:
-    """As `read_subscriptions`. Needs ALTER_CONFIGS and READ for the groups."""
+    """Read the secrets of the named subscriptions, and return them with the errors of those that cannot be read.
+
+    Needs ALTER_CONFIGS and READ for the groups.
+    """
     found, errors = read_with_secrets(admin, names)
     return {name: secrets for name, (_, secrets) in found.items()}, errors
 
@@ -132,7 +144,10 @@ def read_secrets(admin: Admin, names: Iterable[str]) -> tuple[dict[str, Secrets]
 def read_with_secrets(
     admin: Admin, names: Iterable[str]
 ) -> tuple[dict[str, tuple[Subscription, Secrets]], dict[str, AdminError]]:
-    """As `read_secrets`. Both come from one response, so the Authorization header belongs to the URL."""
+    """Read the named subscriptions together with their secrets, and return them with the errors by name.
+
+    Both come from one response, so the Authorization header belongs to the URL. The permissions are those of `read_secrets`.
+    """
     described, errors = partly(lambda: admin.configs.describe_all(map(resource_of, names), SUBSCRIPTION_SETTINGS.keys()))
     values = {one.name: values_of(settings) for one, settings in described.items()}
     found = {name: (_subscription(name, one), _secrets(one)) for name, one in values.items() if one.get(SECRET)}
@@ -140,18 +155,25 @@ def read_with_secrets(
 
 
 def report_failure(admin: Admin, subscription: Subscription, reason: str, *, disables: bool = False) -> None:
-    """For a gateway. Each report is a write to the metadata. It is refused if the id or the URL is another one by now."""
+    """Store a gateway's latest delivery failure in the subscription, and optionally disable the subscription.
+
+    Each report is a write to the metadata. It is refused if the id or the URL has changed meanwhile.
+    """
     text = reason.encode("unicode_escape").decode()[:FAILURE_CHARACTERS_MAX]
     state = {"state": DISABLED} if disables else {}
     _report(admin, subscription, {"last.failure": f"{round(time.time() * 1000)} {text}", **state})
 
 
 def report_outage(admin: Admin, subscription: Subscription, outage: Outage | None) -> None:
-    """As `report_failure`. None ends an outage. Below level 4, it is refused."""
+    """Store an outage of the receiver in the subscription, or end it with None.
+
+    It is refused below level 4, and in the same cases as `report_failure`.
+    """
     _report(admin, subscription, {OUTAGE: None if outage is None else f"{outage.since_ms} {outage.of}"})
 
 
 def _report(admin: Admin, subscription: Subscription, values: Mapping[str, str | None]) -> None:
+    """Write a gateway's report to the subscription's settings, with the id and the URL to which it applies."""
     admin.configs.alter(resource_of(subscription.name), {"id": subscription.id, "url": subscription.url, **values})
 
 
