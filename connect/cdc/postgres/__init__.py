@@ -6,7 +6,9 @@ catalog                 the tables as they are now
 verdicts                decides whether a table can be captured: pure
 shapes                  the tables as the topics have them, and what a difference means: pure
 tracker                 applies these decisions while the capture runs
-snapshot, stream        copies; changes
+snapshot                copies tables
+following               reads the slot, and refreshes stale tables between its transactions
+stream, decoding        turn the messages of `pgoutput` into changes
 values, arrays, nulls   how values appear in events
 
 Change here: slots and publications; how its types appear; what a change of a table causes.

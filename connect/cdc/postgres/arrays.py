@@ -1,4 +1,4 @@
-"""The text of PostgreSQL's arrays and of hstore."""
+"""Parses PostgreSQL's text for arrays and hstore values."""
 
 import re
 from functools import cache
@@ -15,7 +15,10 @@ def _element(delimiter: str) -> re.Pattern[str]:
 
 
 def parse_array(text: str, delimiter: str = ",") -> list[str | None]:
-    """All elements of `{1,NULL,"a b"}`, in order. The dimensions of an array are not part of its type, and are left out."""
+    """Parse an array such as `{1,NULL,"a b"}` into a flat list of its elements.
+
+    The dimensions of an array are not part of its type, and are left out.
+    """
     if text.startswith("["):  # bounds other than 1: [0:1]={a,b}
         text = text.partition("=")[2]
     elements: list[str | None] = []
@@ -28,7 +31,7 @@ def parse_array(text: str, delimiter: str = ",") -> list[str | None]:
 
 
 def parse_hstore(text: str) -> dict[str, str | None]:
-    """`"a"=>"1", "b"=>NULL`"""
+    """Parse an hstore value such as `"a"=>"1", "b"=>NULL` into a dictionary."""
     return {
         ESCAPED.sub(r"\1", found[1]): None if found[2] is None else ESCAPED.sub(r"\1", found[2]) for found in PAIR.finditer(text)
     }

@@ -1,4 +1,6 @@
-"""The captured tables as they are now. The queries read only system tables, so they neither wait for a lock nor hold one.
+"""Reads the current definitions of the captured tables.
+
+The queries use only system tables, so they do not wait for or hold a table's lock.
 
 `xmin` is the transaction that last wrote a row of the catalog. It shows that something has changed, also if it was changed back.
 """
@@ -88,6 +90,8 @@ SELECT pg_snapshot_xmin(pg_current_snapshot())::text::bigint % 4294967296, quote
 
 @dataclass(frozen=True, slots=True)
 class Type:
+    """A data type of PostgreSQL, as `pg_type` describes it."""
+
     id: int
     name: str
     kind: str  # b: base, d: domain, e: enum, c: composite, r: range
@@ -103,12 +107,13 @@ class Type:
 
     @property
     def made_of(self) -> list[int]:
+        """The ids of the types that this one directly contains: its element type, base type, attributes or bounds."""
         return [one for one in (self.element_id, self.base_id, *self.part_ids) if one]
 
 
 @dataclass(frozen=True, slots=True)
 class Attribute:
-    """A column."""
+    """A column of a table, as `pg_attribute` describes it."""
 
     name: str
     number: int
@@ -137,7 +142,7 @@ class Index:
 
 @dataclass(frozen=True, slots=True)
 class Relation:
-    """A table or a partition."""
+    """A table or a partition, with its storage and its replica identity."""
 
     id: int
     sql_name: str
@@ -158,13 +163,15 @@ class Relation:
 
     @property
     def identity_index(self) -> Index | None:
-        """By which the server identifies a row in its log."""
+        """The index by which the server identifies a row in its log (the replica identity), if there is one."""
         usable = (one for one in self.indexes if not one.is_deferrable)
         return next((one for one in usable if {"d": one.is_primary, "i": one.is_chosen}.get(self.identity)), None)
 
 
 @dataclass(frozen=True, slots=True)
 class SourceTable:
+    """A captured table as the catalog has it: with its partitions, its published columns, and the user's privileges."""
+
     root: Relation
     partitions: Sequence[Relation]  # of all levels
     schema: str
@@ -178,7 +185,7 @@ class SourceTable:
     has_children: bool  # that inherit from it
     membership: int  # the id of its entry in the publication; 0 if it has none
     is_filtered: bool  # by the publication
-    columns: Sequence[Attribute]  # that the stream has
+    columns: Sequence[Attribute]  # only those that the stream has
 
     @property
     def full_name(self) -> str:
@@ -186,15 +193,20 @@ class SourceTable:
 
     @property
     def sql_only(self) -> str:
-        """Its name without the tables that inherit from it."""
+        """The table's name for SQL, with ONLY unless it is partitioned, to exclude the tables that inherit from it."""
         return self.root.sql_name if self.root.kind == "p" else f"ONLY {self.root.sql_name}"
 
     @property
     def leaves(self) -> list[Relation]:
+        """The relations that hold the rows: the leaf partitions, or the table itself."""
         return [one for one in (self.root, *self.partitions) if one.kind != "p"]
 
     @property
     def key_index(self) -> Index | None:
+        """The index that gives events their key: the replica identity, or else the primary key.
+
+        None if there is none, or if the stream lacks one of its columns.
+        """
         found = self.root.identity_index or self.root.primary_key
         return found if found and {one.name for one in self.columns}.issuperset(found.columns) else None
 
@@ -210,17 +222,21 @@ class SourceTable:
 
 @dataclass(frozen=True, slots=True)
 class Publication:
+    """The options and member tables of the capture's publication."""
+
     is_owned: bool
     has_all_changes: bool  # INSERT, UPDATE and DELETE
     has_truncates: bool
     is_via_root: bool
     has_generated: bool
     is_for_all_tables: bool
-    members: Mapping[int, str]  # the names are for SQL
+    members: Mapping[int, str]  # table names for SQL, by id
 
 
 @dataclass(frozen=True, slots=True)
 class Catalog:
+    """The captured tables, their types and the publication, as read from the system tables at one time."""
+
     version: int
     horizon: int  # all transactions before this one had ended when the catalog was read
     sql_user: str
@@ -235,13 +251,16 @@ class Catalog:
 
     @property
     def can_have_generated(self) -> bool:
-        """Whether the stream has stored generated columns once the capture has started."""
+        """Whether the stream will have stored generated columns once the capture has started."""
         found = self.publication
         return self.version >= GENERATED_VERSION and (found is None or found.is_owned or found.has_generated)
 
 
 def read_catalog(connection: Connection, publication: str, patterns: Sequence[str], *, only: int | None = None) -> Catalog:
-    """With the tables that match a pattern such as `public.*`. `only` is the id of one of them."""
+    """Read the tables that match a pattern such as `public.*`, with their types and the publication.
+
+    `only` limits this to the table with that id.
+    """
     horizon, user, may_create = connection.rows(SESSION)[0]
     found = None
     for *options, members in connection.rows(PUBLICATION, [publication]):
@@ -276,7 +295,7 @@ def _relation(row: Sequence[Any]) -> Relation:
 
 
 def read_types(connection: Connection, ids: Collection[int]) -> dict[int, Type]:
-    """Those of these types that exist, and those that they are made of."""
+    """Read those of these types that exist, and recursively the types that they contain, by id."""
     found: dict[int, Type] = {}
     while ids:
         more = {row[0]: Type(*row) for row in connection.rows(TYPES, [list(ids)])}
@@ -286,7 +305,7 @@ def read_types(connection: Connection, ids: Collection[int]) -> dict[int, Type]:
 
 
 def types_within(types: Mapping[int, Type], type_id: int) -> Iterator[Type]:
-    """The type, and those that it is made of."""
+    """Yield the type, and recursively the types that it contains."""
     if found := types.get(type_id):
         yield found
         for part in found.made_of:
@@ -294,5 +313,5 @@ def types_within(types: Mapping[int, Type], type_id: int) -> Iterator[Type]:
 
 
 def is_after(xid: int, other: int) -> bool:
-    """Whether a transaction has got its id after another one. Ids have 32 bits, and wrap around."""
+    """Return whether the transaction id `xid` was assigned after `other`. Ids have 32 bits, and wrap around."""
     return 0 < (xid - other) % 2**32 < 2**31

@@ -1,4 +1,4 @@
-"""Connections to PostgreSQL: the same text for each value, errors in one line, and waits that can be ended."""
+"""Connections to PostgreSQL, with a fixed text format of values, one-line errors, and waits that can be canceled."""
 
 import logging
 import re
@@ -33,7 +33,7 @@ FROM pg_settings WHERE name IN ('TimeZone', 'DateStyle', 'transaction_timeout', 
 BLOCKERS = """\
 SELECT string_agg(CASE pid WHEN 0 THEN 'a prepared transaction' ELSE 'the transaction of process ' || pid END, ', ')
 FROM unnest(pg_blocking_pids(%s)) pid"""
-# Codes of errors, and classes of them, that do not pass: permissions, missing objects, wrong data, limits.
+# SQLSTATE codes and classes of permanent errors: permissions, missing objects, wrong data, limits.
 LASTING = ("42501", "42704", "42883", "55000", "53400", "0A", "22", "54")
 # libpq has no code for a refused login.
 DENIED = re.compile(r"to start (walsender|WAL sender)|authentication failed|pg_hba\.conf|not permitted to log in")
@@ -41,7 +41,10 @@ Statement = str | sql.Composed
 
 
 class Waits:
-    """What happens while a statement waits. `keep_alive` is for the stream, which the server ends if it is silent."""
+    """The callbacks that run while a statement waits.
+
+    They notify the observer, and `keep_alive` keeps the server from ending a silent replication stream.
+    """
 
     def __init__(self, observer: Observer | None = None) -> None:
         self._observer = observer
@@ -52,16 +55,17 @@ class Waits:
             self._observer.on_notice(text)
 
     def step(self) -> None:
+        """Let the observer end the wait with an exception, and keep the stream alive."""
         if self._observer:
             self._observer.on_wait()
         self.keep_alive()
 
 
 class Connection:
-    """In autocommit mode. Every method raises DatabaseError, and CaptureError for what will not pass."""
+    """A connection to PostgreSQL in autocommit mode. Methods raise DatabaseError if a retry may help, otherwise CaptureError."""
 
     def __init__(self, url: str, waits: Waits, *, is_replication: bool = False) -> None:
-        """`url` is the result of `connection_text`."""
+        """Connect to the server. `url` is the result of `connection_text`."""
         self.url, self.waits = url, waits
         with errors():
             self.raw = psycopg.connect(
@@ -74,12 +78,17 @@ class Connection:
         self.raw.close()
 
     def rows(self, statement: Statement, values: Sequence[object] = ()) -> list[Any]:
+        """Execute a statement, and return its rows, if any."""
         with errors():
             cursor = self.raw.execute(statement, values or None)
             return cursor.fetchall() if cursor.description else []
 
     def wait_for(self, purpose: str, statement: Statement, values: Sequence[object] = ()) -> list[Any]:
-        """As `rows`, for a statement that can wait for other transactions. It is canceled if the observer raises an exception."""
+        """Execute a statement that may wait for other transactions, and return its rows.
+
+        During a long wait, notices name the blockers and the `purpose`. The statement is canceled if the observer raises an
+        exception.
+        """
         with futures.ThreadPoolExecutor(1) as pool:
             result = pool.submit(self.rows, statement, values)
             notice_at = time.monotonic() + QUIET_S
@@ -105,6 +114,7 @@ class Connection:
 
 @contextmanager
 def errors() -> Iterator[None]:
+    """Translate psycopg's errors in the block: permanent ones to CaptureError, all others to DatabaseError."""
     try:
         yield
     except psycopg.Error as error:
@@ -114,7 +124,7 @@ def errors() -> Iterator[None]:
 
 
 def connection_text(url: str) -> str:
-    """libpq's form of a URL, with a fixed format of values. Raises CaptureError."""
+    """Convert a URL to a libpq connection string, with timeouts and a fixed format of values. Raises CaptureError."""
     try:
         found = conninfo_to_dict(url)
     except psycopg.Error as error:

@@ -49,6 +49,8 @@ ROW_FILTER = "SELECT pg_get_expr(prqual, prrelid) FROM pg_publication_rel WHERE 
 
 @dataclass(frozen=True, slots=True)
 class Slot:
+    """The state of the capture's replication slot."""
+
     confirmed: int  # the server may have removed its log before this LSN; 0 while the slot is being created
     is_active: bool
     is_lost: bool  # the server has removed what the slot needs
@@ -57,10 +59,13 @@ class Slot:
 
 
 class Database:
-    """A connection. Every method raises DatabaseError, and CaptureError for what will not pass."""
+    """A connection that manages a capture's lock, replication slot and publication.
+
+    Methods raise DatabaseError if a retry may help, otherwise CaptureError.
+    """
 
     def __init__(self, url: str, name: str, waits: Waits | None = None) -> None:
-        """`name` is that of the capture: its slot and its publication are named after it."""
+        """Connect for the capture `name`, after which the slot and the publication are named."""
         self.url, self.waits = connection_text(url), waits or Waits()
         self.slot = self.publication = f"quorumlog_{name}"
         self.connection = Connection(self.url, self.waits)
@@ -78,11 +83,15 @@ class Database:
         return closing(Connection(self.url, self.waits, is_replication=True))
 
     def take_turn(self) -> bool:
-        """Whether this is the only process that captures under this name. The lock ends with the connection."""
+        """Try to take the advisory lock that admits one process per capture, and return whether that succeeded.
+
+        The lock ends with the connection.
+        """
         self.has_turn = bool(self._rows("SELECT pg_try_advisory_lock(hashtextextended(%s, 0))", [self._lock])[0][0])
         return self.has_turn
 
     def is_turn_taken(self) -> bool:
+        """Return whether any session holds the capture's advisory lock."""
         return bool(self._rows(TURN, [self._lock]))
 
     def ping(self) -> None:
@@ -91,7 +100,7 @@ class Database:
     # The server.
 
     def check(self) -> None:
-        """Raises CaptureError if the server cannot decode its log."""
+        """Raise CaptureError if the server is too old, or its `wal_level` does not allow logical decoding."""
         if self.connection.version < OLDEST_VERSION:
             raise CaptureError(f"the database is PostgreSQL {self.connection.version}; needed is {OLDEST_VERSION} or later")
         level = self._rows("SHOW wal_level")[0][0]
@@ -99,7 +108,7 @@ class Database:
             raise CaptureError(f"the database has wal_level={level}; set wal_level=logical, and restart it")
 
     def findings(self) -> Iterator[Finding]:
-        """What the settings of the server and of the user prevent."""
+        """Yield the problems with the server's settings and the user's privileges that hinder a capture."""
         level, is_standby, user, slots_max, slots, senders_max, is_read_only = self._rows(SERVER, [self.slot])[0]
         if is_standby:
             yield Finding("", "refused", "it is a standby; connect to the primary")
@@ -128,16 +137,19 @@ class Database:
         return bool(self._rows("SELECT pg_is_in_recovery()")[0][0])
 
     def log_end(self) -> int:
-        """An LSN after everything that is committed now, and before the end of the log."""
+        """Write a message to the log, and return its LSN.
+
+        It lies after everything that is committed now, and before the end of the log, so the stream reaches it.
+        """
         return lsn_of(self._rows("SELECT pg_logical_emit_message(true, 'quorumlog', '')::text")[0][0])
 
     def timeline(self) -> int:
-        """It changes when a standby is promoted."""
+        """Return the server's current timeline id, which changes when a standby is promoted."""
         with self._replication() as connection:
             return int(connection.rows("IDENTIFY_SYSTEM")[0][1])
 
     def end_of(self, timeline: int) -> int:
-        """The LSN up to which this server has the log of an earlier timeline, or of its own."""
+        """Return the LSN up to which this server has the log of a timeline, an earlier one or its own."""
         with self._replication() as connection:
             _, own, end, _ = connection.rows("IDENTIFY_SYSTEM")[0]
             if int(own) <= timeline:
@@ -152,7 +164,7 @@ class Database:
         return read_catalog(self.connection, self.publication, patterns, only=only)
 
     def is_up_to(self, columns: Sequence[Attribute], key: Key, last: Key) -> bool:
-        """Whether `key` is not after `last`, as an index of these columns sorts them."""
+        """Ask the server whether `key` sorts before or equals `last`, in the order of an index on these columns."""
 
         def row(values: Key) -> list[sql.Composable]:
             return [
@@ -165,12 +177,16 @@ class Database:
         return not self._rows(sql.SQL("SELECT ") + is_greater(columns, row(key), row(last)))[0][0]
 
     def row_filter(self, table: SourceTable) -> list[sql.Composable]:
-        """The condition of the publication, if it has one."""
+        """Return the publication's row filter for the table, as a list of zero or one SQL conditions."""
         rows = self._rows(ROW_FILTER, [table.membership]) if table.is_filtered else []
         return [sql.SQL(f"({text})") for (text,) in rows if text]
 
     def has_rows(self, partition: Relation, *, before: int | None = None) -> bool | None:
-        """With `before`, only rows of earlier transactions count. None if the user may not read the partition, or it is gone."""
+        """Return whether the partition has rows.
+
+        With `before`, only rows of earlier transactions count, among a sample of `SAMPLE_ROWS`. Return None if the user may
+        not read the partition, or it is gone.
+        """
         condition = "" if before is None else f" WHERE age(xmin) > age('{before}'::xid)"
         query = f"SELECT EXISTS(SELECT FROM (SELECT xmin FROM ONLY {partition.sql_name} LIMIT {SAMPLE_ROWS}) sample{condition})"
         try:
@@ -182,7 +198,7 @@ class Database:
     # The publication.
 
     def publish(self, catalog: Catalog) -> None:
-        """Makes the publication contain exactly the tables of the catalog, as far as the user may change it."""
+        """Create or alter the publication to contain exactly the catalog's tables, as far as the user may change it."""
         found = catalog.publication
         if found is None:
             self._rows(creation(self.publication, catalog.version))
@@ -198,6 +214,7 @@ class Database:
                 self.connection.wait_for(f"publish {table.full_name}", statement)
 
     def withdraw(self, sql_names: Sequence[str]) -> None:
+        """Remove these tables from the publication."""
         for name in sql_names:
             statement = f"ALTER PUBLICATION {self.publication} DROP TABLE ONLY {name}"
             self.connection.wait_for(f"remove {name} from the publication", statement)
@@ -217,7 +234,7 @@ class Database:
         return Slot(lsn_of(confirmed) if confirmed else 0, is_active, bool(is_lost), lag_bytes or 0, bool(is_failover))
 
     def released_slot(self) -> Slot | None:
-        """As `find_slot`, after a stream that has just ended has released it."""
+        """Return the slot, after waiting up to `RELEASE_S` for a stream that has just ended to release it."""
         deadline = time.monotonic() + RELEASE_S
         while (slot := self.find_slot()) and slot.is_active and time.monotonic() < deadline:
             self.waits.step()
@@ -225,25 +242,29 @@ class Database:
         return slot
 
     def create_slot(self) -> int:
-        """Returns the LSN from which it has every commit. Waits until the transactions that run now have ended."""
+        """Create the replication slot, and return the LSN from which it has every commit.
+
+        Waits until the transactions that run now have ended.
+        """
         more = ", failover => true" if self.connection.version >= FAILOVER_VERSION else ""
         statement = f"SELECT lsn::text FROM pg_create_logical_replication_slot(%s, 'pgoutput'{more})"
         return lsn_of(self.connection.wait_for(f"create replication slot {self.slot}", statement, [self.slot])[0][0])
 
     def allow_failover(self, slot: Slot) -> None:
+        """Let standbys synchronize the slot, if the server supports that and the slot is not in use."""
         if self.connection.version >= FAILOVER_VERSION and not slot.is_failover and not slot.is_active:
             with self._replication() as connection:
                 connection.rows(f"ALTER_REPLICATION_SLOT {self.slot} (FAILOVER true)")
 
     def drop_slot(self) -> bool:
-        """Whether it existed."""
+        """Drop the replication slot, and return whether it existed. Raises DatabaseError if it is in use."""
         slot = self.released_slot()
         if slot and slot.is_active:
             raise DatabaseError(f"a capture is running with replication slot {self.slot}")
         return bool(slot and self._rows("SELECT pg_drop_replication_slot(%s)", [self.slot]))
 
     def drop(self) -> list[str]:
-        """Removes the slot and the publication. Returns what existed."""
+        """Drop the slot and, if the user owns it, the publication. Return the names of what was dropped."""
         deadline = time.monotonic() + RELEASE_S
         while not self.has_turn and not self.take_turn():  # a capture that copies does not use its slot
             if time.monotonic() > deadline:
@@ -262,7 +283,11 @@ class Database:
 
 
 def is_greater(columns: Sequence[Attribute], left: Sequence[sql.Composable], right: Sequence[sql.Composable]) -> sql.Composed:
-    """In the order of an index. If the operators of a type are not in `search_path`, the server may take others."""
+    """Build the SQL condition that the key `left` sorts after `right` in an index on these columns.
+
+    Operators of types that are not built in are named with their schema: if it is not in `search_path`, the server may take
+    others.
+    """
     if not any(column.sql_operators for column in columns):
         return sql.SQL("ROW({}) > ROW({})").format(sql.SQL(", ").join(left), sql.SQL(", ").join(right))
     parts = {"left": left[0], "right": right[0], "schema": sql.SQL(columns[0].sql_operators or "pg_catalog")}

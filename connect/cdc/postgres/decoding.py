@@ -1,4 +1,6 @@
-"""Decodes each change with its table as it was then, and records what the stream shows of changes that the catalog may hide.
+"""Decodes each change with the definition that its table had at that time.
+
+It also records the schema changes that the stream shows, because the current catalog may hide them.
 
 The stream has the names and types of the columns, and the replica identity. The rest is taken from the catalog if that was
 written before the change, and from the stored shape otherwise.
@@ -24,7 +26,7 @@ BUILT_IN = "SELECT oid FROM pg_type WHERE typname = %s AND typnamespace = 'pg_ca
 
 
 class Decoder(Messages):
-    """Of one run of the stream."""
+    """The handler of `pgoutput` messages that tracks each table's definition, for one run of the stream."""
 
     def __init__(self, streaming: Streaming, database: Database, tracker: Tracker) -> None:
         super().__init__(streaming, self._table_then)
@@ -32,17 +34,22 @@ class Decoder(Messages):
         self._xid = self._last_relation_id = 0
         self._type_names: dict[int, pgoutput.TypeName] = {}
         self._described: dict[int, tuple[object, PostgresTable]] = {}  # an equal table keeps its writer
-        self._emptied: tuple[Sequence[str], int] = (), 0  # by this transaction, and `streaming.changes` after that
-        self._arrivals: set[tuple[str, ...]] = set()  # in this transaction: a table with a deferrable key, and a key
+        self._emptied: tuple[Sequence[str], int] = (
+            (),
+            0,
+        )  # the tables that this transaction has truncated, and `streaming.changes` after that
+        self._arrivals: set[tuple[str, ...]] = set()  # new deferrable keys in this transaction, each after its table's name
 
     def forget_tables(self) -> None:
-        """They are described again before their next change."""
+        """Clear the cached tables, so that each is described again before its next change."""
         self._tables.clear()
 
     def save(self) -> None:
+        """Write the tracker's current shapes into the stream's position."""
         self.streaming.position = self._tracker.saved(self.streaming.position)
 
     def doubt(self, name: str, reason: str) -> None:
+        """Record in the position that the table's topic is suspect, so that the next review copies the table again."""
         if (shape := self._tracker.known.shapes.get(name)) and not shape.doubt:
             self._tracker.doubt(name, reason)
             self.save()
@@ -86,7 +93,10 @@ class Decoder(Messages):
         self.streaming.on_change(table, change, address)
 
     def _watch_duplicates(self, table: Table, change: Change) -> None:
-        """If two rows had one key and one of them leaves it, the event for that one also removes the other from the topic."""
+        """Schedule a refresh of the table if two rows may have shared a deferrable key.
+
+        When one of them leaves that key, its event also removes the other row from the topic.
+        """
         name = table.full_name
         old, new = (None if row is None else (name, *table.key_of(row)) for row in (change.old, change.new))
         if old == new:
@@ -101,6 +111,7 @@ class Decoder(Messages):
     # Tables.
 
     def _table_then(self, relation: Relation) -> Table | None:
+        """Return the table as it was at the current change, or None to skip its changes. Also update its shape."""
         name, shapes = f"{relation.schema}.{relation.name}", self._tracker.known.shapes
         # Before the first change in a partition, the server describes the table and then the partition.
         partition_id, self._last_relation_id = self._last_relation_id, 0
@@ -124,7 +135,10 @@ class Decoder(Messages):
         return None if is_divided and shape and shapes[name].doubt else table
 
     def _now(self, name: str, relation: Relation, partition_id: int) -> SourceTable | None:
-        """The last catalog serves unless the stream is ahead of it."""
+        """Return the table's current definition, or None if it is gone.
+
+        The last catalog serves unless the stream is ahead of it.
+        """
         found = self._tracker.catalog.find(name)
         if not (
             found
@@ -135,6 +149,7 @@ class Decoder(Messages):
         return found if found and found.root.id == relation.id else None
 
     def _key(self, relation: Relation, shape: Shape | None, now: SourceTable | None) -> Sequence[str]:
+        """Choose the key columns that the table had at the current change."""
         keys = [shape.key if shape else [], list(now.key) if now else []]
         identity = [column.name for column in relation.columns if column.is_identity]
         if identity and relation.identity != "f":
@@ -161,7 +176,10 @@ class Decoder(Messages):
         return self._described[relation.id][1]
 
     def _types(self, ids: set[int]) -> dict[int, Type]:
-        """For a type that was dropped, the stream has the name, or that of its base type."""
+        """Return the known types, including these ids.
+
+        For a dropped type, use the name in the stream: its own or its base type's.
+        """
         types = dict(self._tracker.catalog.types)
         types |= read_types(self._database.connection, ids - types.keys())
         for name in (self._type_names[one] for one in ids - types.keys() if one in self._type_names):
@@ -177,6 +195,7 @@ class Decoder(Messages):
     def _observed(
         self, shape: Shape, relation: Relation, key: Sequence[str], now: SourceTable | None, partition_id: int
     ) -> Shape:
+        """Return the shape, updated with the columns, key and partition that the stream has shown."""
         forms = {column.name: form_of(column.type_id, column.modifier) for column in relation.columns}
         stored = {name: one.form for name, one in shape.columns.items()}
         other = [[name, forms.get(name, "")] for name in {**stored, **forms} if forms.get(name) != stored.get(name)]
@@ -190,7 +209,7 @@ class Decoder(Messages):
 
 
 def _with_key(table: PostgresTable, change: Change) -> Change:
-    """If an update leaves a large value of the key unchanged, the log has it only in the old row."""
+    """Fill unchanged large key values into the new row. The log has them only in the old row."""
     old, new = change.old, change.new
     if old is None or new is None or not any(new[place] is UNCHANGED for place in table.key_indexes):
         return change

@@ -1,7 +1,10 @@
-"""The stream of a slot, with the reviews of the tables and the new copies that they cause between its transactions.
+"""Follows a replication slot. Between its transactions, it reviews the tables and refreshes those that are stale.
 
 To refresh a table, the stream continues exactly up to a snapshot, and then the snapshot's rows are published. No change is left
 out, so the topic need not be emptied first.
+
+Example: the stream is at 100, and the snapshot at 120. The transaction committed at 110 is published. The first message of the
+one at 130 is held back. Then the rows as of 120 are published, and after them the transaction at 130.
 """
 
 import time
@@ -26,7 +29,10 @@ UNDEFINED_OBJECT = "42704"  # the slot, or the publication at the time of a chan
 
 
 class SlotStream:
-    """A `Stream`. The tables are reviewed when it has reached `review_at`; 0 is at once."""
+    """The `Stream` of a replication slot.
+
+    It compares the tables with the catalog when it has reached the LSN `review_at`; 0 means at once.
+    """
 
     def __init__(self, database: Database, tracker: Tracker, streaming: Streaming, review_at: int | None) -> None:
         self._database, self._tracker, self._streaming = database, tracker, streaming
@@ -73,7 +79,10 @@ class SlotStream:
             self._review()
 
     def on_catalog(self) -> None:
-        """After the catalog was read. A change of a table takes effect when the stream has published all that came before it."""
+        """React to a newly read catalog: schedule a review if a table has changed or is refused.
+
+        A change of a table takes effect when the stream has published all that came before it.
+        """
         if self._tracker.is_refused():
             self._close_snapshot()
             self._review_at = 0
@@ -90,7 +99,7 @@ class SlotStream:
         self.decoder.forget_tables()
 
     def _refresh(self) -> bool:
-        """Publishes some rows of a stale table."""
+        """Publish the next batch of rows of a stale table. Return False if the snapshot has failed."""
         assert self._snapshot
         streaming, shapes = self._streaming, self._tracker.known.shapes
         try:
@@ -133,14 +142,14 @@ class SlotStream:
 
 
 def _commit_lsn(data: bytes) -> int:
-    """Of the transaction that this message begins."""
+    """Return the commit LSN if this message begins a transaction, otherwise 0."""
     message = pgoutput.parse(data)
     return message.commit_lsn if isinstance(message, pgoutput.Begin) else 0
 
 
 @contextmanager
 def _lasting() -> Iterator[None]:
-    """The server would fail at the same place of its log each time."""
+    """Turn the server's errors that would recur at the same address of its log into LostChangesError or CaptureError."""
     try:
         yield
     except replication.ServerError as error:

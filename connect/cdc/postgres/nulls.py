@@ -1,4 +1,4 @@
-"""Null in a column that should have none.
+"""Makes the field of a NOT NULL column optional when a row has null in it.
 
 The log does not say whether a column was NOT NULL at the time of a change, and NaN as a `numeric` is null in an event. So each
 row is checked, and the field becomes optional when a row needs it.
@@ -16,10 +16,12 @@ from quorumlog.connect.wal.pgoutput import Row
 
 DECIMALS = ("org.apache.kafka.connect.data.Decimal", "io.debezium.data.VariableScaleDecimal")
 NO_DIGITS = frozenset(("NaN", "Infinity", "-Infinity"))
-NULLS = NO_DIGITS | {None}  # one quick test for a row; a text with one of these values passes the exact one
+NULLS = NO_DIGITS | {None}  # for one quick test of a row; if it finds a value, the exact test follows
 
 
 class PostgresTable(Table):
+    """A `Table` with the facts about its replica identity and key that affect its events."""
+
     def __init__(
         self,
         schema: str,
@@ -30,13 +32,19 @@ class PostgresTable(Table):
         is_full: bool = False,
         is_deferrable: bool = False,
     ) -> None:
-        """With `is_full`, the log has whole old rows. With `is_deferrable`, two rows can have one key within a transaction."""
+        """Describe the table.
+
+        With `is_full`, the log has whole old rows. With `is_deferrable`, two rows can have one key within a transaction.
+        """
         super().__init__(schema, name, columns, key)
         self.is_full, self.is_deferrable = is_full, is_deferrable
 
 
 class NullableWriter:
-    """A `Writer`. `on_optional` receives the columns that become optional."""
+    """A `Writer` that makes a required field optional when a row has null in it.
+
+    `on_optional` receives the names of these columns.
+    """
 
     def __init__(
         self, table: Table, writer_of: Callable[[Table], Writer], on_optional: Callable[[Collection[str]], None]
@@ -59,6 +67,7 @@ class NullableWriter:
         return self._writer
 
     def _relax(self, places: Collection[int]) -> None:
+        """Make the columns at these indexes optional, and continue with a new writer."""
         if places:
             table = self._table
             self._on_optional([table.columns[place].name for place in places])

@@ -1,7 +1,7 @@
-"""The tables as their topics have them, and what it means if the catalog differs.
+"""The shape of a table is its definition as its topic reflects it. This module decides what a different catalog means.
 
-The log has no changes of tables, and none of the rows that these add, remove or rewrite. So each position contains the shape of
-each table, and the capture compares it with the catalog. In doubt, rows count as changed.
+The log has neither DDL nor the rows that DDL adds, removes or rewrites. So each position contains the shape of each table, and
+the capture compares it with the catalog. If that is inconclusive, the rows count as changed.
 
 `Position.catalog` is the base64 of zlib of this JSON:
 {"horizon": ..., "shapes": {table: fields}, "optional": {table: columns}, "tolerated": [[table, effect]]}
@@ -22,19 +22,21 @@ TEXT, VARCHAR, NUMERIC = 25, 1043, 1700  # ids of types
 
 
 class Field(NamedTuple):
-    """A column."""
+    """A column as a `Shape` stores it."""
 
     number: int
-    form: str
+    form: str  # its type, from `form_of`
     is_required: bool
     xmin: int
-    facts: list[str]  # of its type
+    facts: list[str]  # `Type.facts` of its type, and of the types within that
 
 
 @dataclass(frozen=True)
 class Shape:
+    """The definition and storage of a table, as far as its topic reflects them. It is stored in the position."""
+
     id: int
-    membership: int
+    membership: int  # as `SourceTable.membership`
     is_full: bool  # its replica identity is FULL, or was so for a change since the last comparison
     key: list[str]
     key_id: int  # of the primary key's constraint
@@ -42,21 +44,21 @@ class Shape:
     column_count: int
     columns: Mapping[str, Field]
     files: Mapping[str, list[int]]  # for the id of the table and of each partition: `Relation.link` and `Relation.file`
-    # What the catalog does not have.
-    doubt: str = ""  # why the topic may have any rows
+    # Not from the catalog: what the capture has observed.
+    doubt: str = ""  # why the topic is suspect, so that the table must be copied again; empty if it is not
     seen: list[list[str]] = field(default_factory=list)  # other names and forms of columns in the stream; an empty form: missing
     new_files: Mapping[str, list[int]] = field(default_factory=dict)  # of new partitions that the stream had changes of
     former: list[str] = field(default_factory=list)  # dropped columns, which events still have
     stale_partitions: list[int] = field(default_factory=list)  # to which `Position.stale` is limited, if any
 
     def is_like(self, other: "Shape") -> bool:
-        """Whether a query gives the same rows with both."""
+        """Return whether both shapes have the same table, key, columns and files, so that a query gives the same rows."""
         return (self.id, self.key, self.columns, self.files) == (other.id, other.key, other.columns, other.files)
 
 
 @dataclass(slots=True)
 class Known:
-    """All that a position has about the tables."""
+    """Everything that a position stores about the tables, in `Position.catalog`."""
 
     horizon: int  # `Catalog.horizon` of a time when the tables had these files, or of an earlier time
     shapes: dict[str, Shape] = field(default_factory=dict)
@@ -74,7 +76,7 @@ class Known:
 
     @classmethod
     def decode(cls, text: str) -> Self:
-        """Raises CaptureError."""
+        """Parse the text of `Position.catalog`. Raises CaptureError if its format is unknown."""
         try:
             found: Any = json.loads(zlib.decompress(b64decode(text)))
             shapes = {
@@ -87,7 +89,10 @@ class Known:
 
 
 def form_of(type_id: int, modifier: int) -> str:
-    """The same for two types if a change between them, without a rewrite, leaves all events as they are."""
+    """Return a text that identifies a column's type for comparisons.
+
+    It is the same for two types if a change between them, without a rewrite, leaves all events as they are.
+    """
     if type_id in (TEXT, VARCHAR):
         return str(TEXT)
     return f"{type_id}:{(modifier - 4) & 0xFFFF if type_id == NUMERIC and modifier != -1 else modifier}"
@@ -113,7 +118,7 @@ def shape_of(table: SourceTable, types: Mapping[int, Type]) -> Shape:
 
 
 class Damage(IntEnum):
-    """What a topic may have wrong. Each one includes the remedy of those before it."""
+    """How far a topic may differ from its table, by severity. The remedy for each level also repairs the lower ones."""
 
     NONE = 0
     MISSING_PARTITIONS = 1  # their rows are published
@@ -124,20 +129,23 @@ class Damage(IntEnum):
 
 @dataclass(frozen=True, slots=True)
 class Difference:
+    """The result of comparing a table with its stored shape: the damage to its topic, and the reason."""
+
     damage: Damage
     reason: str = ""
-    partitions: Sequence[int] = ()
+    partitions: Sequence[int] = ()  # the ids of those that are missing
 
 
 @dataclass(frozen=True, slots=True)
 class Evidence:
-    """What the catalog does not say about a partition. In doubt, the answers cause a copy."""
+    """Callbacks that find out what the catalog does not say about a partition's rows. An uncertain answer causes a copy."""
 
     has_kept_rows: Callable[[Relation], bool]  # its new file has the old rows, or the stream has published its TRUNCATE
     is_empty: Callable[[Relation], bool]
 
 
 def compare(old: Shape, table: SourceTable, types: Mapping[int, Type], evidence: Evidence) -> Difference:
+    """Compare a table with its stored shape, and return how its topic may differ from it."""
     new = shape_of(table, types)
     if old.id != new.id:
         return Difference(Damage.OTHER_TABLE, "it was replaced")
@@ -153,7 +161,10 @@ def compare(old: Shape, table: SourceTable, types: Mapping[int, Type], evidence:
 
 
 def advanced(old: Shape, new: Shape, difference: Difference) -> Shape:
-    """The shape after a comparison."""
+    """Return the shape to store after a comparison.
+
+    It is `new`, with the dropped columns and stale partitions of `old` unless all rows are published again.
+    """
     if difference.damage >= Damage.OLD_VALUES:
         return new
     former = {*old.former, *old.columns, *(name for name, _ in old.seen)} - new.columns.keys()
@@ -168,13 +179,16 @@ def _has_other_key(old: Shape, new: Shape, *, is_rewritten: bool) -> bool:
 
 
 def _has_other_values(old: Field, new: Field, *, is_rewritten: bool) -> bool:
-    """ALTER TYPE ... USING can change the values and keep the type. It rewrites the table and the column's entry."""
+    """Return whether a column's values may have changed without events.
+
+    ALTER TYPE ... USING can change the values and keep the type. It rewrites the table and the column's entry.
+    """
     is_same = (old.number, old.form) == (new.number, new.form) and set(old.facts).issubset(new.facts)
     return not is_same or (is_rewritten and old.xmin != new.xmin)
 
 
 def _changed_column(old: Shape, new: Shape, table: SourceTable, types: Mapping[int, Type], *, is_rewritten: bool) -> str:
-    """The name of a column that has values without events, or nothing."""
+    """Return the name of a column whose values may have changed without events, or an empty text."""
     added = [column for column in table.columns if column.name not in old.columns]
     # Among the numbers that are new, one has no column: it was added and dropped, maybe with the name of another one.
     has_gap = new.column_count - old.column_count > len(added)
@@ -212,7 +226,11 @@ def _compare_partitions(old: Shape, table: SourceTable, evidence: Evidence) -> D
 
 
 def with_partition(shape: Shape, table: SourceTable | None, partition_id: int, xid: int) -> Shape:
-    """After transaction `xid` has changed a row in a partition that the shape lacks. `table` is as it is now."""
+    """Return the shape with a new partition, in which transaction `xid` has changed a row.
+
+    If that partition was since emptied, rewritten or removed, the shape becomes suspect instead. `table` is the current
+    definition.
+    """
     found = next((one for one in table.partitions if one.id == partition_id), None) if table else None
     if found is None or found.file != found.id or (not found.is_born_attached and is_after(found.link, xid)):
         return replace(shape, doubt="a new partition was emptied, rewritten or removed")

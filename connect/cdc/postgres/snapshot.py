@@ -1,4 +1,4 @@
-"""Copies of tables.
+"""Reads the rows of tables from a consistent snapshot.
 
 A snapshot does not protect against statements that rewrite, empty or replace a table: it then sees no rows, or other ones. So a
 table is locked first, and then compared with the shape that it had before the snapshot. The lock would make such statements wait,
@@ -32,10 +32,10 @@ Describe = Callable[[SourceTable, Mapping[int, Type]], Table]
 
 
 class PostgresSnapshot:
-    """Tables as they were at one time: everything committed before `lsn`, and nothing after."""
+    """The `Snapshot` for PostgreSQL: a transaction that sees everything committed before `lsn`, and nothing after."""
 
     def __init__(self, database: Database, shapes: Mapping[str, Shape], describe: Describe) -> None:
-        """Waits until the transactions that run now have ended. `shapes` must not be newer than this call."""
+        """Open the snapshot, which waits until the running transactions have ended. `shapes` must not be newer than this call."""
         self._database, self._shapes, self._describe = database, dict(shapes), describe
         self._connection = Connection(database.url, database.waits)
         try:
@@ -46,7 +46,10 @@ class PostgresSnapshot:
         self.address: Address = {"sequence": f'[null,"{self.lsn}"]', "lsn": self.lsn}
 
     def _begin(self) -> int:
-        """Only the creation of a slot connects what a query sees with an address in the log."""
+        """Import the snapshot of a temporary slot, and return its LSN.
+
+        Only the creation of a slot connects what a query sees with an address in the log.
+        """
         with closing(Connection(self._database.url, self._database.waits, is_replication=True)) as exporting:
             slot = f"{self._database.slot[:45]}_copy_{exporting.process_id}"
             command = f"CREATE_REPLICATION_SLOT {slot} TEMPORARY LOGICAL pgoutput EXPORT_SNAPSHOT"
@@ -59,7 +62,10 @@ class PostgresSnapshot:
         self._connection.close()
 
     def read(self, full_name: str, after: Key | None, partitions: Sequence[int] = ()) -> tuple[Table, Rows]:
-        """With `partitions`, only the rows of these."""
+        """Lock a table, and return it with its rows after the key `after`, in key order.
+
+        `partitions` limits the rows to these partitions. Raises SnapshotError if the table was altered.
+        """
         self._lock(full_name, self._current(full_name)[0])
         found, types = self._current(full_name)
         conditions = self._database.row_filter(found)
@@ -72,6 +78,7 @@ class PostgresSnapshot:
         return self._describe(found, types), self._rows(found, query_of(found, after, conditions))
 
     def _current(self, full_name: str) -> tuple[SourceTable, Mapping[int, Type]]:
+        """Return the table's current definition and types. Raises SnapshotError if it differs from its shape."""
         shape = self._shapes[full_name]
         catalog = self._database.catalog(["*"], only=shape.id)
         found = catalog.find(full_name)
@@ -88,21 +95,24 @@ class PostgresSnapshot:
             raise
 
     def _rows(self, table: SourceTable, query: sql.Composed) -> Rows:
-        """Without a key a copy cannot continue, so it does not yield to other sessions."""
+        """Yield the query's rows, and then release the table's lock.
+
+        The copy of a table without a key could not continue later, so it does not give way to other sessions.
+        """
         rows = rows_of(self._connection, table, query)
         yield from _yielding(self._database, self._connection, table, rows) if table.key else rows
         self._connection.rows("ROLLBACK TO unlocked")
 
 
 def scan(database: Database, table: SourceTable) -> Rows:
-    """The rows as they are now, in any order."""
+    """Yield the table's current rows in any order, over a new connection. Raises SnapshotError if it blocks another session."""
     with closing(Connection(database.url, database.waits)) as connection:
         query = _selection(table, database.row_filter(table))
         yield from _yielding(database, connection, table, rows_of(connection, table, query))
 
 
 def _yielding(database: Database, connection: Connection, table: SourceTable, rows: Rows) -> Rows:
-    """Raises SnapshotError if another session waits for a lock of the connection."""
+    """Yield the rows, but raise SnapshotError if another session waits for a lock of the connection."""
     checked_at = time.monotonic()
     with closing(rows):
         for row in rows:
@@ -116,7 +126,7 @@ def _yielding(database: Database, connection: Connection, table: SourceTable, ro
 
 
 def query_of(table: SourceTable, after: Key | None, conditions: Sequence[sql.Composable]) -> sql.Composed:
-    """In the order of the key, if there is one, after this key."""
+    """Build the SELECT for a table's rows that meet the conditions, in key order and after the key `after`, if any."""
     key = [sql.Identifier(name) for name in table.key]
     if after:
         conditions = [*conditions, is_greater(table.key_attributes, key, [sql.Literal(one) for one in after])]
@@ -131,6 +141,7 @@ def _selection(table: SourceTable, conditions: Sequence[sql.Composable]) -> sql.
 
 
 def rows_of(connection: Connection, table: SourceTable, query: sql.Composed) -> Rows:
+    """Yield the rows of a query as texts, using COPY."""
     try:
         with errors(), connection.raw.cursor() as cursor, cursor.copy(sql.SQL("COPY ({}) TO STDOUT").format(query)) as copy:
             yield from copy.rows() if table.columns else (() for _ in copy)

@@ -1,4 +1,4 @@
-"""PostgreSQL as a `Source`."""
+"""The `Source` for PostgreSQL."""
 
 from collections.abc import Collection, Sequence
 from contextlib import suppress
@@ -68,7 +68,10 @@ class PostgresSource:
         return self._database.take_turn()
 
     def tables(self) -> list[Listed]:
-        """The tables themselves are checked by `start`, which can also end the harm that one of them does."""
+        """Check the server, and list the tables to capture.
+
+        The tables themselves are checked by `start`, which can also unpublish one whose writes fail.
+        """
         self._database.check()
         tables = self._tracker.read().tables
         try:
@@ -82,7 +85,7 @@ class PostgresSource:
         return [Listed(table.full_name, bool(table.key), table.rows) for table in tables]
 
     def start(self, stored: Position | None, store: Store) -> Position:
-        """Makes the publication and the slot fit to the position."""
+        """Bring the publication and the slot in line with the stored position, and return the position to start from."""
         database, tracker = self._database, self._tracker
         if database.is_standby():
             raise DatabaseError("the database is a standby; the capture continues when it is promoted")
@@ -113,7 +116,10 @@ class PostgresSource:
         return position
 
     def _check_tables(self, position: Position, store: Store | None) -> None:
-        """Raises CaptureError. A table in which the publication blocks writes is removed from it first."""
+        """Raise CaptureError if a table cannot be captured.
+
+        A table in which the publication blocks writes is removed from it first.
+        """
         refused = refusals(self._tracker.problems(), lambda name: not position.is_copied(name) or name in position.stale)
         if not refused:
             return
@@ -127,7 +133,7 @@ class PostgresSource:
         raise CaptureError(_sentence(refused) + remark)
 
     def _withdraw(self, catalog: Catalog, problems: Sequence[Problem]) -> str:
-        """Removes the tables in which the publication blocks writes. Returns the end of a sentence."""
+        """Unpublish the tables in which the publication blocks writes, and return a remark to append to the error."""
         names, publication = {one.table for one in problems if one.effect is Effect.BLOCKS_WRITES}, self._database.publication
         tables = [table.root.sql_name for table in catalog.tables if table.full_name in names and table.membership]
         if not tables or not catalog.publication:
@@ -138,6 +144,7 @@ class PostgresSource:
         return f"; publication {publication} has released {', '.join(tables)}, so writes succeed again"
 
     def _checked_slot(self, position: Position) -> Slot:
+        """Return the slot. Raises LostChangesError if the stream cannot continue at the position."""
         slot = self._database.released_slot()
         if reason := self._why_lost(slot, position):
             raise LostChangesError(f"{reason}, so changes after {lsn_text(position.lsn)} may be lost")
@@ -153,7 +160,7 @@ class PostgresSource:
         return self._database.end_of(int(position.log_id)) if position.log_id else position.lsn
 
     def _why_lost(self, slot: Slot | None, position: Position) -> str:
-        """Empty if the capture can continue."""
+        """Return why the slot or the publication cannot serve the position, or an empty text if they can."""
         if slot is None or slot.is_lost or slot.confirmed > position.lsn:
             state = "does not exist" if slot is None else "was removed by the server" if slot.is_lost else "was used by others"
             return f"replication slot {self._database.slot} {state}"
@@ -182,13 +189,16 @@ class PostgresSource:
         return self._log_end
 
     def stream(self, streaming: Streaming) -> SlotStream:
-        """A capture is current only after a review of its tables."""
+        """Open the slot's stream, and schedule a review of the tables: only after that is the capture current."""
         streaming.position = self._tracker.saved(streaming.position)
         self._stream = SlotStream(self._database, self._tracker, streaming, review_at=self._log_end or self.log_end())
         return self._stream
 
     def is_up_to(self, table: Table, key: Key, last: Key) -> bool:
-        """If the table has another key now, the answer does not matter: it is copied again."""
+        """Return whether `key` sorts before or equals `last`.
+
+        If the table has another key now, the result does not matter: the table is copied again.
+        """
         found = self._tracker.catalog.find(table.full_name)
         if found and found.key == table.key_columns and len(key) == len(last):
             with suppress(CaptureError):  # a value that the type does not have any more
@@ -198,7 +208,10 @@ class PostgresSource:
         return True
 
     def keep_turn(self) -> None:
-        """Also looks for changes of the tables."""
+        """Check that the connection with the lock is alive, and look for changed tables.
+
+        Raises SnapshotError if a table becomes refused during a copy.
+        """
         if not self._tracker.poll():
             self._database.ping()  # the lock ends only with the connection
         elif self._stream:

@@ -1,4 +1,4 @@
-"""From the messages of `pgoutput` to changes."""
+"""Turns the messages of `pgoutput` into changes."""
 
 from collections.abc import Callable
 
@@ -9,9 +9,10 @@ from quorumlog.connect.wal import pgoutput
 
 
 class Messages:
-    """Of one run of the stream. `table_of` adds what the stream does not say about a table; None: its changes are left out.
+    """The handler that passes `pgoutput` messages to a `Streaming`, for one run of the stream.
 
-    A subclass can follow the course of the stream in the methods `_on_...`.
+    `table_of` adds what the stream does not say about a table; if it returns None, the table's changes are skipped. A subclass
+    can extend the methods `_on_...`.
     """
 
     def __init__(self, streaming: Streaming, table_of: Callable[[pgoutput.Relation], Table | None]) -> None:
@@ -20,7 +21,7 @@ class Messages:
         self._tables: dict[int, Table] = {}
 
     def on_message(self, lsn: int, data: bytes) -> None:
-        """`lsn` is the address of the change."""
+        """Parse and handle one `pgoutput` message, which is at the address `lsn`."""
         match pgoutput.parse(data):
             case pgoutput.Change(relation_id, kind, old, new):
                 if table := self._tables.get(relation_id) or self._describe(relation_id):
@@ -52,14 +53,17 @@ class Messages:
         self._tables.pop(relation.id, None)
 
     def _on_type(self, name: pgoutput.TypeName) -> None:
-        """The catalog has more about a type."""
+        """Ignore the name of a type: the catalog describes it more fully."""
 
     def _on_truncate(self, relation_ids: tuple[int, ...], address: Address) -> None:
         tables = [self._tables.get(one) or self._describe(one) for one in relation_ids]
         self.streaming.on_truncate([table for table in tables if table], address)
 
     def _address(self, lsn: int) -> Address:
-        """`sequence` is the order among all events of the database, with the end of the previous transaction first."""
+        """Return the `source` fields that locate a change.
+
+        `sequence` orders all events of the database: the end of the previous transaction, then the change's LSN.
+        """
         return {"sequence": f'["{self.streaming.position.lsn}","{lsn}"]', "lsn": lsn}
 
     def _describe(self, relation_id: int) -> Table | None:

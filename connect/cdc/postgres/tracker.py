@@ -14,62 +14,75 @@ from quorumlog.connect.cdc.postgres.shapes import Damage, Difference, Evidence, 
 from quorumlog.connect.cdc.postgres.values import kind_of
 from quorumlog.connect.cdc.postgres.verdicts import Effect, Problem, problems_of, refusals
 
-TOLERABLE = Effect.BLOCKS_WRITES, Effect.LOSES_CHANGES  # a capture without shapes has run in spite of them, and continues
-READING_SHARE = 30  # with many tables, the catalog is read less often: at most one part in so many of the time
+TOLERABLE = Effect.BLOCKS_WRITES, Effect.LOSES_CHANGES  # a position without shapes has run in spite of these, and continues
+READING_SHARE = 30  # reading the catalog takes at most 1/30 of the time, so it is rarer with many tables
 
 
 class Tracker:
-    """For one attempt of a capture. `catalog` is the last one that was read."""
+    """Compares the tables' stored shapes with the catalog, and schedules new copies.
+
+    It belongs to one attempt of a capture. `catalog` is the last one that was read.
+    """
 
     def __init__(self, database: Database, config: Config) -> None:
         self._database, self._config = database, config
-        self.truncated: dict[str, int] = {}  # by which transaction a table was last emptied, as far as that is published
+        self.truncated: dict[str, int] = {}  # the transaction of each table's last published TRUNCATE
         self._told: set[str] = set()
         self._read_after = 0.0
         self.catalog = self.read()
         self.known = Known(self.catalog.horizon)
 
     def read(self) -> Catalog:
+        """Read the catalog again, store it in `catalog`, and return it."""
         started_at = time.monotonic()
         self.catalog = self._database.catalog(self._config.tables)
         self._read_after = started_at + READING_SHARE * (time.monotonic() - started_at)
         return self.catalog
 
     def problems(self) -> list[Problem]:
+        """Return the problems in the last catalog, with tolerated ones reduced to warnings."""
         found = problems_of(self.catalog, self._config, self._database.publication)
         tolerated = self.known.tolerated
         return [replace(one, effect=Effect.WARNING) if [one.table, one.effect.name] in tolerated else one for one in found]
 
     def tell(self, text: str) -> None:
-        """Once."""
+        """Send a notice to the operator, unless this tracker has sent it before."""
         if text not in self._told:
             self._told.add(text)
             self._database.waits.notice(text)
 
     def saved(self, position: Position) -> Position:
+        """Return the position with the current shapes encoded in it."""
         return replace(position, catalog=self.known.encode())
 
     # Tables of events.
 
     def table_of(self, table: SourceTable, types: Mapping[int, Type]) -> PostgresTable:
-        """For a copy."""
+        """Build the `Table` with which the copied rows of a catalog table are encoded."""
         columns = [Column(one.name, kind_of(types, one.type_id, one.modifier), one.is_required) for one in table.columns]
         return PostgresTable(table.schema, table.name, self.compatible(table.full_name, columns), table.key)
 
     def compatible(self, name: str, columns: Sequence[Column]) -> list[Column]:
-        """A registry refuses an Avro schema in which an optional field has become required."""
+        """Return the columns, with those that were optional before still optional (Avro only).
+
+        A registry refuses an Avro schema in which an optional field has become required.
+        """
         self.keep_optional(name, [column.name for column in columns if not column.is_required])
         optional = self.known.optional.get(name, ())
         return [replace(column, is_required=False) if column.name in optional else column for column in columns]
 
     def keep_optional(self, name: str, columns: Collection[str]) -> None:
+        """Record that these columns of the table must stay optional, if the format is Avro."""
         if self._config.format == "avro":
             self.known.optional[name] = sorted({*self.known.optional.get(name, ()), *columns})
 
     # The start.
 
     def load(self, stored: Position) -> Position:
-        """A position without shapes gets those of today. Tables that the file does not name any more are left out."""
+        """Load the shapes from a stored position, and return it without the tables that are no longer captured.
+
+        A position without shapes gets the current ones.
+        """
         found = [[one.table, one.effect.name] for one in self.problems() if one.effect in TOLERABLE]
         if stored.catalog:
             self.known = Known.decode(stored.catalog)
@@ -87,7 +100,10 @@ class Tracker:
         )
 
     def prepare_copies(self, position: Position) -> Position:
-        """Records the shapes of the tables that are to be copied. An interrupted copy of a changed table begins again."""
+        """Record the shapes of the tables to copy, and return the position with them.
+
+        An interrupted copy of a changed table begins again.
+        """
         for table in self.catalog.tables:
             name = table.full_name
             if name in position.tables and not position.is_copied(name):
@@ -101,12 +117,12 @@ class Tracker:
         self.keep_optional(table.full_name, [column.name for column in table.columns if not column.is_required])
 
     def doubt(self, name: str, reason: str) -> None:
-        """The next review copies the table again."""
+        """Record that the table's topic is suspect, so that the next review copies the table again."""
         if shape := self.known.shapes.get(name):
             self.known.shapes[name] = replace(shape, doubt=shape.doubt or reason)
 
     def _forget(self, position: Position, names: Collection[str]) -> Position:
-        """If a table with one of these names is copied again, its topic is emptied first."""
+        """Remove the shapes and copies of these tables. If one of them is copied again, its topic is emptied first."""
         for name in names:
             self.known.shapes.pop(name, None)
         return position.without(names).with_stale(names)
@@ -114,26 +130,30 @@ class Tracker:
     # While the capture runs.
 
     def poll(self) -> bool:
-        """Whether the catalog was read again."""
+        """Read the catalog again if that is due, and return whether it was read."""
         return time.monotonic() >= self._read_after and bool(self.read())
 
     def is_refused(self) -> bool:
-        """Whether one of the captured tables must not be captured any further."""
+        """Return whether the capture must stop: its publication is gone, or a problem affects a captured table."""
         found = refusals(self.problems(), lambda _: False)
         return self.catalog.publication is None or any(not one.table or one.table in self.known.shapes for one in found)
 
     def is_changed(self, position: Position) -> bool:
-        """Whether a review would change something."""
+        """Return whether a table is new or gone, or differs from its shape, so that a review is needed."""
         now = {table.full_name: shape_of(table, self.catalog.types) for table in self.catalog.tables}
         return bool(self._new_tables(position)) or any(
             name not in now or name not in self.known.shapes or self._bare(name) != now[name] for name in position.tables
         )
 
     def _bare(self, name: str) -> Shape:
+        """Return the table's shape without the history that `shape_of` does not produce."""
         return replace(self.known.shapes[name], former=[], stale_partitions=[])
 
     def _new_tables(self, position: Position) -> list[str]:
-        """Those that are to be copied. One that is refused stops the capture only if its topic has events."""
+        """Return the new tables that need a copy.
+
+        A refused one is included, and so stops the capture, only if its topic has events.
+        """
         names = [table.full_name for table in self.catalog.tables if table.full_name not in position.tables]
         refused = {one.table: one for one in refusals(self.problems(), lambda _: True)} if names else {}
         for name in names:
@@ -142,7 +162,10 @@ class Tracker:
         return [name for name in names if name not in refused or name in position.stale]
 
     def review(self, position: Position) -> tuple[Position, bool]:
-        """Compares all shapes with the catalog. Returns the position, and whether the capture must start again."""
+        """Compare all shapes with a fresh catalog, and schedule the repairs.
+
+        Return the new position, and whether the capture must start again.
+        """
         before = set(position.tables)
         tables = {table.full_name: table for table in self.read().tables}
         if self.is_refused():
@@ -170,6 +193,7 @@ class Tracker:
         return self._repair(position, table, found) if found.damage else position
 
     def _repair(self, position: Position, table: SourceTable, found: Difference) -> Position:
+        """Schedule a refresh or a new copy of a changed table, or only warn if the settings forbid that."""
         name, config, notice = table.full_name, self._config, self._database.waits.notice
         is_optional = found.damage < Damage.OTHER_TABLE
         if is_optional and not (config.recopy and (config.truncates or table.key)):
@@ -185,7 +209,7 @@ class Tracker:
         return self.refresh(position, name, found.partitions)
 
     def refresh(self, position: Position, name: str, partitions: Sequence[int] = ()) -> Position:
-        """The rows of the table, or of these partitions, are published again."""
+        """Return the position with the rows of the table, or of these partitions, scheduled to be published again."""
         shape = self.known.shapes[name]
         is_whole = not partitions or bool(position.tables[name]) or (name in position.stale and not shape.stale_partitions)
         self.known.shapes[name] = replace(shape, stale_partitions=[] if is_whole else [*shape.stale_partitions, *partitions])

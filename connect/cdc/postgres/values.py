@@ -56,7 +56,10 @@ KINDS = {
 
 
 def kind_of(types: Mapping[int, Type], type_id: int, modifier: int) -> Kind:
-    """Types without a rule of their own are text, as PostgreSQL writes them."""
+    """Return how a column of this type appears in events.
+
+    Types without a rule of their own are text, as PostgreSQL writes them.
+    """
     found = types.get(type_id)
     if found is None:
         return TEXT
@@ -103,7 +106,7 @@ def _array(element: Kind, delimiter: str) -> Kind:
 
 
 def _marks(element: Kind) -> list[Any]:
-    """An array that stands for an unchanged one, if its elements are never large themselves."""
+    """Return the placeholder for an unchanged array whose element type has no placeholder of its own."""
     match element.schema["type"]:
         case "string":
             return [UNAVAILABLE]

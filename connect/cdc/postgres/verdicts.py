@@ -1,4 +1,4 @@
-"""Whether tables can be captured, and the SQL that makes it so.
+"""Decides whether tables can be captured, and gives the SQL that fixes each problem.
 
 Once a table is published, the server refuses UPDATE and DELETE unless it can identify the rows in its log. The rules here are
 those of its function CheckCmdReplicaIdentity, which it applies to each partition.
@@ -19,6 +19,8 @@ NAMES_MAX = 5  # in a sentence
 
 
 class Effect(Enum):
+    """The consequence of a `Problem` for the database or the capture."""
+
     BLOCKS_WRITES = auto()  # while the table is published
     LOSES_CHANGES = auto()
     BLOCKS_START = auto()
@@ -28,6 +30,8 @@ class Effect(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Problem:
+    """An obstacle to capturing a table, with the SQL that removes it."""
+
     table: str  # empty: all of them
     effect: Effect
     reason: str
@@ -38,12 +42,12 @@ class Problem:
 
 
 def creation(publication: str, version: int) -> str:
-    """The statement that creates an empty publication."""
+    """Return the SQL statement that creates an empty publication."""
     return f"CREATE PUBLICATION {publication} WITH ({ALL_CHANGES}{f', {GENERATED}' if version >= GENERATED_VERSION else ''})"
 
 
 def problems_of(catalog: Catalog, config: Config, publication: str) -> list[Problem]:
-    """In the order in which their SQL must run."""
+    """Return all problems with the publication and the tables, in the order in which their SQL must run."""
     found = list(_of_publication(catalog, config, publication))
     for table in catalog.tables:
         own = [*_of_identity(catalog, config, table, publication), *_of_rows(catalog, table, publication)]
@@ -53,6 +57,7 @@ def problems_of(catalog: Catalog, config: Config, publication: str) -> list[Prob
 
 
 def _allowed(problem: Problem, catalog: Catalog, config: Config) -> Problem:
+    """Reduce the problem to a warning if `incomplete_tables` allows it; otherwise mention that setting in its reason."""
     names = [problem.table] if problem.table else [table.full_name for table in catalog.tables]
     if all(matches(config.incomplete_tables, name) for name in names):
         return replace(problem, effect=Effect.WARNING)
@@ -60,7 +65,7 @@ def _allowed(problem: Problem, catalog: Catalog, config: Config) -> Problem:
 
 
 def refusals(problems: Sequence[Problem], needs_copy: Callable[[str], bool]) -> list[Problem]:
-    """Those that stop a capture."""
+    """Return the problems that stop a capture. One that only blocks a copy counts if its table needs a copy."""
     lasting = (one for one in problems if one.effect is not Effect.WARNING)
     return [one for one in lasting if one.effect is not Effect.BLOCKS_COPY or needs_copy(one.table)]
 
@@ -119,7 +124,7 @@ def _of_identity(catalog: Catalog, config: Config, table: SourceTable, publicati
 
 
 def _why_blocked(catalog: Catalog, relation: Relation) -> str:
-    """Empty if the server permits UPDATE and DELETE."""
+    """Return why the server would refuse UPDATE and DELETE on the published relation, or an empty text."""
     index, primary = relation.identity_index, relation.primary_key
     if relation.identity == "f" or index:
         is_fine = catalog.version < GENERATED_VERSION or _is_published(catalog, relation, index.columns if index else None)
@@ -130,19 +135,19 @@ def _why_blocked(catalog: Catalog, relation: Relation) -> str:
 
 
 def _is_published(catalog: Catalog, relation: Relation, columns: Sequence[str] | None) -> bool:
-    """None stands for all columns."""
+    """Return whether the stream can have all of these columns, in spite of generated ones. None stands for all columns."""
     kinds = {kind for name, kind in relation.generated.items() if columns is None or name in columns}
     return kinds <= ({"s"} if catalog.can_have_generated else set())
 
 
 def _identifies(relation: Relation, key: Sequence[str] | None) -> bool:
-    """Whether the log has the key of an old row, or the whole row if the table has no key."""
+    """Return whether the log has the key of an old row, or the whole row."""
     index = relation.identity_index
     return relation.identity == "f" or bool(key and index and set(index.columns) == set(key))
 
 
 def _identity_sql(catalog: Catalog, table: SourceTable, wrong: Sequence[Relation]) -> str:
-    """Empty if no replica identity helps."""
+    """Return the SQL that gives the `wrong` relations a usable replica identity, or an empty text if none helps."""
     root, primary = table.root, table.root.primary_key
     has_key = primary and not primary.is_deferrable and _is_published(catalog, root, primary.columns)
     if has_key and (root in wrong or root.identity != "i"):
