@@ -32,7 +32,10 @@ RAW = CODEC.with_options(document_class=RawBSONDocument)
 
 
 class Connection:
-    """One session: its cursors end with it. Every method raises DatabaseError, and CaptureError for what will not pass."""
+    """A session with a replica set, whose cursors end with it.
+
+    Methods raise DatabaseError if a retry may help, otherwise CaptureError.
+    """
 
     def __init__(self, url: str) -> None:
         try:
@@ -57,7 +60,10 @@ class Connection:
 
 
 def _decoded(value: Any) -> Any:
-    """The driver would turn each object with `$ref` and `$id` into a DBRef, which has its fields in another order."""
+    """Decode raw BSON to plain dictionaries and lists.
+
+    The driver would turn each object with `$ref` and `$id` into a DBRef, which has its fields in another order.
+    """
     if isinstance(value, list):
         return [_decoded(one) for one in value]
     if not isinstance(value, RawBSONDocument):
@@ -67,7 +73,7 @@ def _decoded(value: Any) -> Any:
 
 
 def next_batch(connection: Connection, cursor: Document, **options: object) -> Document:
-    """The cursor with further documents."""
+    """Fetch a cursor's next batch with `getMore`, and return the cursor document of the reply."""
     database, _, collection = cursor["ns"].partition(".")
     command = {"getMore": Int64(cursor["id"]), "collection": collection, "batchSize": BATCH_DOCUMENTS, **options}
     found: Document = connection.run(database, command)["cursor"]
@@ -75,7 +81,7 @@ def next_batch(connection: Connection, cursor: Document, **options: object) -> D
 
 
 def results(connection: Connection, database: str, command: Document) -> Iterator[Document]:
-    """Of a command that returns a cursor."""
+    """Run a command that returns a cursor, and yield all of its documents."""
     cursor = connection.run(database, command)["cursor"]
     yield from cursor["firstBatch"]
     while cursor["id"]:
@@ -84,10 +90,12 @@ def results(connection: Connection, database: str, command: Document) -> Iterato
 
 
 def lsn_of(time: Timestamp) -> int:
+    """Pack a cluster time into one number, the address in the log."""
     return time.time << 32 | time.inc
 
 
 def time_of(lsn: int) -> Timestamp:
+    """Unpack an address into the cluster time."""
     return Timestamp(*divmod(lsn, 2**32))
 
 

@@ -1,4 +1,4 @@
-"""Documents in the envelope of Debezium's connector for MongoDB, which has them as texts in Extended JSON.
+"""Encodes documents in the envelope of Debezium's connector for MongoDB, which has them as texts in Extended JSON.
 
 https://debezium.io/documentation/reference/stable/connectors/mongodb.html#mongodb-events
 
@@ -22,9 +22,9 @@ from quorumlog.connect.cdc.position import Key
 from quorumlog.connect.cdc.writers import Format
 from quorumlog.connect.wal.pgoutput import Row
 
-# In `Position.catalog` of a capture whose keys have ids by value. One without it keeps the keys that its topics have.
+# In `Position.catalog` if numeric ids are normalized in keys. A capture without it keeps the keys that its topics have.
 IDS_BY_VALUE = "ids by value"
-DOCUMENT, UPDATE = 1, 2  # places in a row
+DOCUMENT, UPDATE = 1, 2  # indexes in a row
 COLUMNS = [Column(name, plain("string", str), is_required=name == "id") for name in ("id", "document", "update")]
 STRICT = json_util.LEGACY_JSON_OPTIONS.with_options(strict_number_long=True)
 RELAXED = json_util.RELAXED_JSON_OPTIONS.with_options(datetime_conversion=CODEC.datetime_conversion)
@@ -47,6 +47,10 @@ def table_of(full_name: str) -> Table:
 
 
 def row_of(document_id: object, document: Document | None, update: Document | None = None, *, by_value: bool) -> Row:
+    """Return the three texts that represent a document: its id, its content and its update.
+
+    With `by_value`, equal numeric ids get the same text.
+    """
     return (
         relaxed(_by_value(document_id) if by_value else document_id, separators=SEPARATORS),
         json_util.dumps(document, json_options=STRICT, ensure_ascii=False, separators=SEPARATORS) if document else None,
@@ -55,7 +59,10 @@ def row_of(document_id: object, document: Document | None, update: Document | No
 
 
 def _by_value(value: object) -> object:
-    """MongoDB takes 1 and 1.0 for the same id, and a replacement can change one into the other. Equal numbers get one type."""
+    """Normalize the numbers in an id, so that equal ones have the same type.
+
+    MongoDB takes 1 and 1.0 for the same id, and a replacement can change one into the other.
+    """
     match value:
         case dict():
             return {name: _by_value(one) for name, one in value.items()}
@@ -73,6 +80,8 @@ def _by_value(value: object) -> object:
 
 
 def id_of(key: Key) -> Any:
+    """Parse the `_id` of a document from its key."""
+
     def decoded(fields: dict[str, Any]) -> Any:
         return fields if "$ref" in fields else json_util.object_hook(fields, RELAXED)
 
@@ -80,6 +89,7 @@ def id_of(key: Key) -> Any:
 
 
 def relaxed(value: object, separators: tuple[str, str] | None = None) -> str:
+    """Encode a value as relaxed Extended JSON."""
     return json_util.dumps(value, json_options=RELAXED, ensure_ascii=False, separators=separators)
 
 
@@ -90,7 +100,7 @@ def _description(update: Document) -> str:
 
 
 class DocumentWriter:
-    """A `Writer` for one collection."""
+    """The `Writer` that encodes the events of one collection."""
 
     def __init__(self, server: Server, table: Table, encoding: Format) -> None:
         topic = server.topic(table)

@@ -1,4 +1,6 @@
-"""Which process captures. MongoDB has no lock that ends with a connection, so a document names the owner for some time.
+"""The lease that decides which process captures.
+
+MongoDB has no lock that ends with a connection, so a document names the owner for a limited time.
 
 The lease only keeps processes from disturbing each other. It is the cluster that refuses the events of a former owner.
 """
@@ -20,7 +22,7 @@ class Lease:
         self._is_ours = False
 
     def take(self) -> bool:
-        """Or extends it. False if another process has it."""
+        """Take or extend the lease. Return False if another process has it."""
         ours = {"_id": self._name, "owner": self._owner, "until": {"$add": ["$$NOW", LEASE_MS]}}
         is_free = {"$or": [IS_OVER, {"$eq": ["$owner", self._owner]}]}
         update = [{"$replaceWith": {"$cond": [is_free, ours, "$$ROOT"]}}]
@@ -29,7 +31,10 @@ class Lease:
         return self._is_ours
 
     def check(self) -> None:
-        """Raises CaptureError if the user may not take it. An explained command needs its permissions, and writes nothing."""
+        """Raise CaptureError if the user may not take the lease.
+
+        An explained command needs its permissions, and writes nothing.
+        """
         command = {"findAndModify": COLLECTION, "query": {"_id": self._name}, "update": {"$set": {"owner": ""}}, "upsert": True}
         with suppress(DatabaseError):  # before the first lease, the database does not exist; permissions are checked earlier
             self._connection.run(DATABASE, {"explain": command, "verbosity": "queryPlanner"})

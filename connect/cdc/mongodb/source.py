@@ -1,4 +1,4 @@
-"""A replica set of MongoDB as a `Source`."""
+"""The `Source` for a replica set of MongoDB."""
 
 import json
 from collections.abc import Iterator
@@ -75,7 +75,7 @@ class MongoSource:
         ]
 
     def _collections(self) -> Iterator[tuple[str, Document]]:
-        """With their options. Views and time series have no change streams."""
+        """Yield the full name and the options of each user collection. Views and time series have no change streams."""
         databases = self._connection.run("admin", {"listDatabases": 1, "nameOnly": True})["databases"]
         for database in (one["name"] for one in databases if one["name"] not in INTERNAL):
             for one in results(self._connection, database, {"listCollections": 1, "filter": {"type": "collection"}}):
@@ -94,14 +94,17 @@ class MongoSource:
         return position
 
     def _check_log(self, position: Position) -> None:
-        """Before a copy, which may take hours."""
+        """Raise LostChangesError if the oplog cannot be read from the position. This runs before a copy, which may take hours."""
         if position.log_id != self._log_id():
             raise LostChangesError(f"the position is that of another replica set, or database {lease.DATABASE} was dropped")
         with closing(Cursor(self._connection, position)) as cursor:
             cursor.read(0.0)
 
     def _log_id(self) -> str:
-        """A new replica set accepts any earlier time as a position. But its collection of leases has another UUID."""
+        """Return the UUID of the collection of leases, which identifies the replica set.
+
+        A new replica set would accept any earlier time as a position.
+        """
         command = {"listCollections": 1, "filter": {"name": lease.COLLECTION}}
         return next((one["info"]["uuid"].hex() for one in results(self._connection, lease.DATABASE, command)), "")
 
@@ -109,7 +112,11 @@ class MongoSource:
         return MongoSnapshot(self._connection, self.log_end() + 1, by_value=self._by_value)
 
     def scan(self, full_name: str, stored: Position) -> tuple[Table, Rows]:
-        """Not at one time, because a snapshot lasts only for minutes. The index has each document once."""
+        """Return a collection and its current documents.
+
+        They are not read at one cluster time, because a snapshot lasts only for minutes. The index on `_id` has each document
+        once.
+        """
         table, by_value = table_of(full_name), stored.catalog == IDS_BY_VALUE
         command = {"find": table.name, "sort": {"_id": 1}, "readConcern": {"level": "majority"}}
         return table, (row_of(one["_id"], one, by_value=by_value) for one in results(self._connection, table.schema, command))
@@ -118,7 +125,7 @@ class MongoSource:
         return DocumentWriter(self.server, table, encoding)
 
     def log_end(self) -> int:
-        """The time of the last write that a majority has."""
+        """Return the cluster time of the last write that a majority has, as an address."""
         command = {"find": lease.COLLECTION, "limit": 1, "singleBatch": True, "readConcern": {"level": "snapshot"}}
         reply = self._connection.run(lease.DATABASE, command)
         return lsn_of(reply["cursor"].get("atClusterTime") or reply["operationTime"])  # before the first lease, it has no time
@@ -166,7 +173,10 @@ class MongoSource:
 
 
 class MongoSnapshot:
-    """The server keeps a snapshot for five minutes. Then a read fails, and the copy continues as after any interruption."""
+    """The `Snapshot` for MongoDB, which reads at the cluster time just before `lsn`.
+
+    The server keeps a snapshot for five minutes. Then a read fails, and the copy continues as after any interruption.
+    """
 
     def __init__(self, connection: Connection, lsn: int, *, by_value: bool) -> None:
         self._connection, self.lsn, self._by_value = connection, lsn, by_value
@@ -184,11 +194,11 @@ class MongoSnapshot:
         return table, (row_of(document["_id"], document, by_value=self._by_value) for document in documents)
 
     def close(self) -> None:
-        """An unfinished cursor ends with the source's session."""
+        """Do nothing: an unfinished cursor ends with the source's session."""
 
 
 def check_server(hello: Document) -> None:
-    """Raises CaptureError."""
+    """Raise CaptureError unless the reply to `hello` is from a replica set of MongoDB 7.0 or later."""
     if hello.get("msg") == "isdbgrid":
         raise CaptureError("the database is a sharded cluster; only replica sets are supported")
     if "setName" not in hello:

@@ -1,4 +1,4 @@
-"""From a change stream to changes. https://www.mongodb.com/docs/manual/reference/change-events/
+"""Turns the events of a change stream into changes. https://www.mongodb.com/docs/manual/reference/change-events/
 
 The stream has only what a majority has committed, and can resume after each event. So each event counts as a transaction.
 """
@@ -20,7 +20,7 @@ KINDS = {"insert": "c", "update": "u", "replace": "u", "delete": "d"}
 
 
 class Cursor:
-    """The events after a position. It uses the connection of its owner."""
+    """A change stream cursor for the events after a position. It uses the connection of its owner."""
 
     def __init__(self, connection: Connection, position: Position) -> None:
         start = {"resumeAfter": _token(position.token)} if position.token else {"startAtOperationTime": time_of(position.lsn)}
@@ -37,7 +37,10 @@ class Cursor:
         self._cursor = connection.run("admin", {"aggregate": 1, "pipeline": pipeline, "cursor": {"batchSize": 0}})["cursor"]
 
     def read(self, timeout_s: float) -> tuple[list[Document], str]:
-        """A batch, and the token after it. The token also advances if only other collections change."""
+        """Return the next batch of events, and the resume token after it.
+
+        The token also advances if only other collections change.
+        """
         if not self._cursor["id"]:
             raise DatabaseError("the server has ended the stream")
         self._cursor = next_batch(self._connection, self._cursor, maxTimeMS=max(1, int(1000 * timeout_s)))
@@ -49,7 +52,7 @@ class Cursor:
 
 
 class ChangeStream:
-    """A `Stream`."""
+    """The `Stream` for MongoDB, which passes each change event to a `Streaming` as a transaction of its own."""
 
     def __init__(self, connection: Connection, streaming: Streaming) -> None:
         self._connection, self._streaming = connection, streaming
@@ -57,7 +60,7 @@ class ChangeStream:
         self._by_value = streaming.position.catalog == IDS_BY_VALUE
         self._cursor = Cursor(connection, streaming.position)
         self._batch: deque[Document] = deque()
-        self._event: dict[str, Any] = {}  # one of more than 16 MiB comes in fragments
+        self._event: dict[str, Any] = {}  # the fragments so far: an event of more than 16 MiB comes in several
 
     def advance(self, timeout_s: float) -> bool:
         if not self._batch:
@@ -96,12 +99,12 @@ class ChangeStream:
         return Change(kind, old, row_of(new_id, document, event.get("updateDescription"), by_value=self._by_value))
 
     def _current(self, name: Document, document_id: object) -> Document | None:
-        """If the collection keeps no images of changes, only the latest version of a document can be read."""
+        """Read the latest version of a document, for collections that keep no images of changes."""
         command = {"find": name["coll"], "filter": {"_id": {"$eq": document_id}}, "readConcern": {"level": "majority"}}
         return next(results(self._connection, name["db"], command), None)
 
     def confirm(self, lsn: int) -> None:
-        """The server removes its oplog by size and age."""
+        """Do nothing: the server removes its oplog by size and age."""
 
     def close(self) -> None:
         self._cursor.close()
@@ -119,7 +122,10 @@ def _origin(event: Document) -> Origin:
 
 
 def _text(token: Document) -> str:
-    """Without `_typeBits`, the server cannot read a token whose id is a large double."""
+    """Encode a resume token as text.
+
+    It includes `_typeBits`, without which the server cannot read a token whose id is a large double.
+    """
     return f"{token['_data']}:{token['_typeBits'].hex()}" if "_typeBits" in token else str(token["_data"])
 
 
@@ -129,6 +135,9 @@ def _token(text: str) -> Document:
 
 
 def _lsn_of_token(token: str) -> int:
-    """A token is hexadecimal. It begins with the type 0x82 and the cluster time, so that tokens sort as their events do."""
+    """Return the cluster time in a resume token, as an address.
+
+    A token is hexadecimal. It begins with the type 0x82 and the cluster time, so that tokens sort as their events do.
+    """
     assert token.startswith("82"), token
     return int(token[2:18], 16)

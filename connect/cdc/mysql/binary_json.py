@@ -1,4 +1,4 @@
-"""MySQL's binary JSON, as the text that a query returns. MariaDB stores JSON as text.
+"""Converts MySQL's binary JSON to the text that a query returns. MariaDB stores JSON as text.
 
 https://dev.mysql.com/doc/dev/mysql-server/latest/json__binary_8h.html
 
@@ -62,7 +62,7 @@ def _double(number: float) -> str:
 
 
 def _sized(data: bytes, start: int) -> bytes:
-    """The size has seven bits in each byte, the lowest first."""
+    """Return the bytes that follow the size at `start`. The size has seven bits in each byte, the lowest first."""
     size = shift = 0
     while data[start] & 0x80:
         size, shift, start = size | (data[start] & 0x7F) << shift, shift + 7, start + 1
@@ -70,7 +70,7 @@ def _sized(data: bytes, start: int) -> bytes:
 
 
 def _opaque(sql_type: int, data: bytes) -> str:
-    """A value of SQL that JSON has no type for."""
+    """Return the JSON text of an SQL value that JSON has no type for, such as a decimal or a date."""
     if sql_type == SQL_DECIMAL:
         return cells.decimal(precision=data[0], scale=data[1])(data, 2)[0]
     if sql_type not in (SQL_TIMESTAMP, SQL_DATE, SQL_TIME, SQL_DATETIME):

@@ -1,4 +1,4 @@
-"""Tables, columns and character sets as the server has them now."""
+"""Reads the tables, columns and character sets that the server has now."""
 
 import re
 from collections.abc import Sequence
@@ -43,7 +43,7 @@ CHARACTERS_MAX = 50_000  # in one query
 
 
 class Catalog:
-    """It uses the connection of its owner."""
+    """A reader of the server's current tables, columns and character sets. It uses the connection of its owner."""
 
     def __init__(self, connection: Connection) -> None:
         self._connection, self.is_mariadb = connection, connection.is_mariadb
@@ -56,7 +56,10 @@ class Catalog:
         return bool(self._connection.value("@@lower_case_table_names") != "1")
 
     def listed(self, patterns: Sequence[str]) -> dict[tuple[str, str], Listed]:
-        """By database and name. Raises CaptureError for a table that cannot be captured."""
+        """Describe the tables that match the patterns, and return them by database and name.
+
+        Also fills `listed_columns` and `listed_keys`. Raises CaptureError for a table that cannot be captured.
+        """
         found = {}
         for database, name, kind, engine, rows in self.selected(patterns):
             full_name = f"{database}.{name}"
@@ -68,17 +71,23 @@ class Catalog:
         return found
 
     def names(self) -> list[str]:
-        """Of all tables. The server need not open them for this."""
+        """Return the full names of all user tables. The server need not open the tables for this."""
         return [".".join(row) for row in self._connection.run(TABLES.format(""))]
 
     def selected(self, patterns: Sequence[str]) -> list[Any]:
-        """Database, name, type, engine and rows. Raises CaptureError if a pattern has no table."""
+        """Return the database, name, type, engine and row estimate of each matching table.
+
+        Raises CaptureError if a pattern matches no table.
+        """
         tables = self._connection.run(TABLES.format(", table_type, engine, table_rows"))
         wanted = set(selected(patterns, {f"{row[0]}.{row[1]}" for row in tables}, "the server, as far as this user can see,"))
         return [row for row in tables if f"{row[0]}.{row[1]}" in wanted]
 
     def describe(self, database: str, name: str) -> tuple[list[Definition], list[str]]:
-        """The columns and the key. Without a primary key, the server uses the first unique index without nulls."""
+        """Return a table's columns and the names of its key columns.
+
+        Without a primary key, the server uses the first unique index without nulls.
+        """
         rows = self._connection.run(COLUMNS, database, name)
         columns = [_definition(f"{database}.{name}", row) for row in rows]
         if not any(row[-1] == "PRI" for row in rows):
@@ -93,6 +102,7 @@ class Catalog:
         return [row[0] for row in self._connection.run(PRIMARY_KEY, database, table)]
 
     def decoder(self, collation: int) -> Decode:
+        """Return the function that decodes bytes in the character set of this collation id."""
         if collation not in self._decoders:
             rows = self._connection.run(CHARSET.format("collations"), collation)
             # Since MariaDB 10.10, some collations have an id for each character set.
@@ -101,7 +111,11 @@ class Catalog:
         return self._decoders[collation]
 
     def _decoder(self, charset: str, *, is_one_byte: bool) -> Decode:
-        """Except for Unicode, the server's character sets differ from those that have the same names in Python."""
+        """Build the decoder for a character set.
+
+        Except for Unicode, the server does the mapping, because its character sets differ from those with the same names in
+        Python.
+        """
 
         def by_server(data: bytes) -> str:
             found = self._connection.value(f"CONVERT(CONVERT(X'{data.hex()}' USING {charset}) USING utf8mb4)")
@@ -122,7 +136,7 @@ class Catalog:
 
 
 def literals(columns: Sequence[Definition], table: Table, key: Key) -> list[str]:
-    """The values of a key in SQL. Raises LostChangesError."""
+    """Return the values of a key as SQL expressions. Raises LostChangesError if the key no longer fits the columns."""
     by_name = {column.name: column for column in columns}
     try:
         return [by_name[name].literal(text) for name, text in zip(table.key_columns, key, strict=True)]

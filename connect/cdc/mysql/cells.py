@@ -1,4 +1,4 @@
-"""Values in the rows of the binary log, as the texts that `Definition.selection` gets from a query.
+"""Decodes the values in the binary log's rows to the texts that `Definition.selection` gets from a query.
 
 https://mariadb.com/kb/en/rows_event_v1v2-rows_compressed_event_v1/
 
@@ -12,13 +12,16 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from struct import Struct
 from uuid import UUID
 
-Cell = Callable[[bytes, int], tuple[str, int]]  # the value at this offset, and where it ends
+Cell = Callable[[bytes, int], tuple[str, int]]  # reads the value at an offset; returns its text, and where it ends
 Decode = Callable[[bytes], str]
 DIGIT_BYTES = (0, 1, 1, 2, 2, 3, 3, 4, 4, 4)  # for so many decimal digits
 
 
 def rows(cells: Sequence[Cell], data: bytes) -> Iterator[list[str | None]]:
-    """Each row has a bit for each column, which is set for null, and then the other values."""
+    """Decode the rows of a row event with one reader per column.
+
+    Each row has a bit for each column, which is set for null, and then the other values.
+    """
     start, null_bytes = 0, (len(cells) + 7) // 8
     while start < len(data):
         nulls = int.from_bytes(data[start : start + null_bytes], "little")
@@ -32,7 +35,10 @@ def rows(cells: Sequence[Cell], data: bytes) -> Iterator[list[str | None]]:
 
 
 def utf8(data: bytes) -> str:
-    """The server accepts surrogates. A pair of them becomes its character, and a single one U+FFFD, as in UTF-16."""
+    """Decode UTF-8 that may contain surrogates, which the server accepts.
+
+    A pair of them becomes its character, and a single one U+FFFD, as in UTF-16.
+    """
     try:
         return data.decode()
     except UnicodeDecodeError:
@@ -43,10 +49,13 @@ def utf8(data: bytes) -> str:
 
 
 def fixed(size: int, decode: Decode) -> Cell:
+    """Return the reader for values of `size` bytes."""
     return lambda data, start: (decode(data[start : start + size]), start + size)
 
 
 def sized(length_bytes: int, decode: Decode) -> Cell:
+    """Return the reader for values that begin with their length in `length_bytes` bytes."""
+
     def read(data: bytes, start: int) -> tuple[str, int]:
         first = start + length_bytes
         end = first + int.from_bytes(data[start:first], "little")
@@ -69,16 +78,22 @@ def bits(count: int) -> Cell:
 
 
 def one_of(size: int, labels: Sequence[str]) -> Cell:
+    """Return the reader for an ENUM column, which stores the number of its label."""
     texts = ("", *labels)
     return fixed(size, lambda data: texts[int.from_bytes(data, "little")])
 
 
 def some_of(size: int, labels: Sequence[str]) -> Cell:
+    """Return the reader for a SET column, which stores one bit for each label."""
     return fixed(size, lambda data: ",".join(label for place, label in enumerate(labels) if data[place // 8] >> place % 8 & 1))
 
 
 def decimal(precision: int, scale: int) -> Cell:
-    """Groups of nine digits, counted from the point. The first bit is inverted, and then all bits of a negative number."""
+    """Return the reader for a DECIMAL column.
+
+    A value has groups of nine digits, counted from the point. The first bit is inverted, and then all bits of a negative
+    number.
+    """
     whole = precision - scale
     groups = [digits for digits in (whole % 9, *[9] * (whole // 9 + scale // 9), scale % 9) if digits]
     size = sum(DIGIT_BYTES[digits] for digits in groups)
@@ -109,7 +124,10 @@ def date() -> Cell:
 
 
 def temporal(name: str, scale: int) -> Cell:
-    """A big-endian number, whose last bytes have two digits of a second each."""
+    """Return the reader for a `time`, `datetime` or `timestamp` column.
+
+    A value is a big-endian number, whose last bytes hold two fractional digits of a second each.
+    """
     size, text_of = {"time": (3, clock_text), "datetime": (5, datetime_text), "timestamp": (4, _timestamp_text)}[name]
     fraction_bytes = (scale + 1) // 2
     zero = 0 if name == "timestamp" else 256 ** (size + fraction_bytes) // 2
@@ -137,7 +155,7 @@ def _timestamp_text(seconds: int) -> str:
 
 
 def _inet6_text(data: bytes) -> str:
-    """MariaDB also shortens a single group of zeros."""
+    """Format an IPv6 address as MariaDB does, which also shortens a single group of zeros."""
     text = socket.inet_ntop(socket.AF_INET6, data)
     return text if "::" in text else re.sub(r"(^|:)0(:|$)", "::", text, count=1)
 

@@ -21,6 +21,7 @@ MAY_FLUSH = re.compile(r"GRANT .*\b(ALL PRIVILEGES|RELOAD|FLUSH_TABLES)\b.* ON \
 
 
 def findings(connection: Connection, catalog: Catalog, config: Config) -> list[Finding]:
+    """Check the server's settings, the user's privileges and each table, and return the findings."""
     user = quoted(*connection.value("CURRENT_USER()").rsplit("@", 1)).replace("`.`", "`@`")
     settings = dict(connection.run("SHOW GLOBAL VARIABLES"))
     found = list(_settings(settings, is_mariadb=connection.is_mariadb))
@@ -72,6 +73,7 @@ def _settings(settings: dict[str, str], *, is_mariadb: bool) -> Iterator[Finding
 
 
 def _locks(grants: Sequence[str], user: str) -> Iterator[Finding]:
+    """Yield a finding if the user's grants lack LOCK TABLES, which a copy needs on MySQL."""
     if any(map(MAY_LOCK.match, grants)):
         return
     sql = f"GRANT LOCK TABLES ON *.* TO {user};"
@@ -82,7 +84,10 @@ def _locks(grants: Sequence[str], user: str) -> Iterator[Finding]:
 
 
 def _hidden_tables(connection: Connection, pattern: str, user: str) -> Iterator[Finding]:
-    """The server says that a table does not exist only to a user who may read all tables of its database."""
+    """Yield a warning if a wildcard may miss tables that the user cannot see.
+
+    The server says that a table does not exist only to a user who may read all tables of its database.
+    """
     if "*" not in pattern:
         return
     database = pattern.partition(".")[0]
@@ -103,7 +108,10 @@ def _storage(full_name: str, table: str, kind: str, engine: str) -> Iterator[Fin
 
 
 def _cascades(connection: Connection, database: str, name: str, settings: dict[str, str]) -> Iterator[Finding]:
-    """MariaDB's information_schema hides foreign keys from a user who may only read."""
+    """Yield a warning for each foreign key whose cascades are not logged.
+
+    It parses SHOW CREATE TABLE, because MariaDB's information_schema hides foreign keys from a user who may only read.
+    """
     if settings.get("innodb_native_foreign_keys") == "OFF":  # MySQL 9.6 and later log these changes
         return
     for constraint in CASCADE.findall(connection.run(f"SHOW CREATE TABLE {quoted(database, name)}")[0][1]):

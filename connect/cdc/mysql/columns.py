@@ -1,4 +1,4 @@
-"""The types of MySQL: how a query selects a value as text, how it names one, and how the text appears in an event.
+"""The column types of MySQL: how a value is selected as text, how it is written in SQL, and how it appears in an event.
 
 https://debezium.io/documentation/reference/stable/connectors/mysql.html#mysql-data-types
 """
@@ -35,7 +35,7 @@ GEOMETRY = {
 
 @dataclass(frozen=True, slots=True)
 class Definition:
-    """A column, as far as both the catalog and the binary log describe it."""
+    """The definition of a column, as far as both the catalog and the binary log describe it."""
 
     name: str
     type: str  # as in SQL; `text`, `blob` and `geometry` stand for their families
@@ -47,7 +47,7 @@ class Definition:
     collation: str = ""  # only from the catalog
 
     def selection(self, column: str) -> str:
-        """The expression that gives the same text as the binary log."""
+        """Return the SQL expression that selects this column with the same text as the binary log gives."""
         if self.type in ("float", "double"):
             return f"CAST({column} AS DOUBLE)"  # with all digits
         if self.type in NUMBERS:
@@ -55,11 +55,11 @@ class Definition:
         return column  # no function: its result would be null if it is larger than max_allowed_packet
 
     def decoder(self) -> Decode:
-        """From the bytes of that expression to the text."""
+        """Return the function that converts the bytes selected by `selection` to text."""
         return bytes.hex if self.type in BYTES else utf8 if self.type in ("text", "enum", "set", "json") else bytes.decode
 
     def literal(self, text: str) -> str:
-        """An expression for the value that is compared as an index sorts it. Raises LostChangesError."""
+        """Return an SQL expression for a key value, which compares as the column's index sorts. Raises LostChangesError."""
         if self.labels and text and not set(text.split(",") if self.type == "set" else [text]) <= set(self.labels):
             # The catalog shows a question mark for each character of four bytes.
             raise LostChangesError(f"an interrupted copy cannot continue: key {self.name} has {text!r}, not one of {self.labels}")
@@ -128,7 +128,7 @@ def _kind(column: Definition) -> Kind:
 
 
 def _short_float(text: str) -> float:
-    """1.1 instead of 1.100000023841858: the fewest digits that are the same number in 32 bits."""
+    """Return the shortest number that is the same in 32 bits: 1.1 instead of 1.100000023841858."""
     exact = float(text)
     shorter = (float(f"{exact:.{digits}g}") for digits in range(6, 10))
     return next((one for one in shorter if FLOAT.pack(one) == FLOAT.pack(exact)), exact)

@@ -27,7 +27,7 @@ SESSION = (
     "/*M! , idle_transaction_timeout = 0, idle_readonly_transaction_timeout = 0 */ "  # only MariaDB runs this
     "/*!80030 , show_gipk_in_create_table_and_information_schema = ON */"  # only MySQL: the log has a generated key in any case
 )
-FINAL = {  # somebody must change a permission, a setting or a table
+FINAL = {  # permanent errors: the operator must change a permission, a setting or a table
     *(ER.ACCESS_DENIED_ERROR, ER.DBACCESS_DENIED_ERROR, ER.TABLEACCESS_DENIED_ERROR, ER.COLUMNACCESS_DENIED_ERROR),
     *(ER.SPECIFIC_ACCESS_DENIED_ERROR, ER.HOST_NOT_PRIVILEGED, ER.PARSE_ERROR, ER.NOT_SUPPORTED_YET, ER.OUT_OF_SORTMEMORY),
     *(ER.NET_PACKET_TOO_LARGE, ER.TOO_BIG_SELECT, ER.CANT_AGGREGATE_2COLLATIONS, ER.UNKNOWN_SYSTEM_VARIABLE),
@@ -37,7 +37,10 @@ FINAL = {  # somebody must change a permission, a setting or a table
 
 
 class Connection:
-    """Values of results are texts, or None. Every method raises DatabaseError, and CaptureError for what will not pass."""
+    """A connection to MySQL or MariaDB whose results are texts or None.
+
+    Methods raise DatabaseError if a retry may help, otherwise CaptureError.
+    """
 
     def __init__(self, url: str) -> None:
         timeouts = {"connect_timeout": CONNECT_S, "read_timeout": SILENCE_S, "write_timeout": SILENCE_S}
@@ -51,16 +54,17 @@ class Connection:
         self._driver.close()
 
     def run(self, statement: str, *values: object) -> list[Any]:
-        """Returns the rows."""
+        """Execute a statement, and return its rows."""
         with _errors(), self._driver.cursor() as cursor:
             cursor.execute(statement, values or None)
             return [tuple(None if value is None else utf8(value) for value in row) for row in cursor]
 
     def value(self, expression: str, *values: object) -> Any:
+        """Select one SQL expression, and return its value."""
         return self.run(f"SELECT {expression}", *values)[0][0]
 
     def scan(self, query: str, decoders: Sequence[Decode]) -> Rows:
-        """One row at a time. If they are not read to the end, only `close` is allowed."""
+        """Yield the rows of a query without buffering them. If they are not read to the end, only `close` is allowed."""
         with _errors():
             cursor = self._driver.cursor(pymysql.cursors.SSCursor)
             cursor.execute(query)
@@ -71,7 +75,7 @@ class Connection:
                 cursor._result.unbuffered_active = False  # otherwise PyMySQL reads the rest of the table
 
     def socket(self) -> socket.socket:
-        """After the login, with TLS if that is used. PyMySQL has no calls for replication.
+        """Return the driver's socket, logged in and with TLS if that is used. PyMySQL has no calls for replication.
 
         A socket of our own would not do: the driver hides its TLS, and takes a Unix socket for safe only if it has opened it.
         """
@@ -79,13 +83,15 @@ class Connection:
         return found
 
     def gtids(self, text: str) -> Gtids:
+        """Parse GTIDs in the format of this server."""
         return MariaGtids(text) if self.is_mariadb else MySqlGtids(text)
 
     def committed(self) -> Gtids:
+        """Return the GTIDs of all transactions that the server has committed."""
         return self.gtids(self.value("@@global.gtid_binlog_pos" if self.is_mariadb else "@@global.gtid_executed"))
 
     def log_status(self) -> list[str]:
-        """The file of the binary log, its size, and the settings `binlog_do_db` and `binlog_ignore_db`."""
+        """Return the current file of the binary log, its size, and the settings `binlog_do_db` and `binlog_ignore_db`."""
         is_renamed = not self.is_mariadb and not self._driver.get_server_info().startswith(("8.0.", "8.1."))
         return list(self.run("SHOW BINARY LOG STATUS" if is_renamed else "SHOW MASTER STATUS")[0][:4])
 
@@ -95,6 +101,7 @@ def quoted(*names: str) -> str:
 
 
 def error_of(code: object, text: str) -> Exception:
+    """Return a CaptureError for a permanent error code of the server, otherwise a DatabaseError."""
     return CaptureError(text) if code in FINAL else DatabaseError(text or "the connection is lost")
 
 

@@ -31,7 +31,10 @@ SESSION = (
 
 
 class Dump:
-    """The transactions that are not in `gtids`. Every method raises DatabaseError and LostChangesError."""
+    """A replication connection that receives the transactions that are not in `gtids`.
+
+    Methods raise DatabaseError and LostChangesError.
+    """
 
     def __init__(self, url: str, gtids: Gtids) -> None:
         self._start = str(gtids) or "the first start"
@@ -54,7 +57,7 @@ class Dump:
             raise DatabaseError(f"cannot request the binary log: {error}") from error
 
     def read(self, timeout_s: float) -> bytes | None:
-        """The next event; None if there is none in time."""
+        """Return the next event of the binary log, or None if none arrives in time."""
         while (payload := self._take()) is None:
             if not self._receive(timeout_s):
                 return None
@@ -68,7 +71,7 @@ class Dump:
         raise error_of(code, text)
 
     def _take(self) -> bytes | None:
-        """A payload, if all of it has come."""
+        """Remove the next payload from the buffer and return it, or return None if it is incomplete."""
         while len(self._buffer) >= HEAD_BYTES + (size := int.from_bytes(self._buffer[:3], "little")):
             self._payload += self._buffer[HEAD_BYTES : HEAD_BYTES + size]
             del self._buffer[: HEAD_BYTES + size]

@@ -13,6 +13,8 @@ from quorumlog.connect.cdc.errors import CaptureError, LostChangesError
 
 
 class MariaGtids:
+    """A MariaDB GTID position: the last transaction of each replication domain."""
+
     def __init__(self, text: str) -> None:
         self._last: dict[int, tuple[int, int]] = {}
         for gtid in text.replace(",", " ").split():
@@ -26,9 +28,11 @@ class MariaGtids:
 
     @property
     def lsn(self) -> int:
+        """The address of this position: the sum of the domains' sequence numbers."""
         return sum(number for _, number in self._last.values())
 
     def is_within(self, text: str) -> bool:
+        """Return whether the GTID position in `text` includes all of these transactions."""
         other = MariaGtids(text)._last
         return all(domain in other and number <= other[domain][1] for domain, (_, number) in self._last.items())
 
@@ -37,13 +41,15 @@ class MariaGtids:
 
 
 class MySqlGtids:
+    """A MySQL GTID set: the ranges of transaction numbers for each server."""
+
     def __init__(self, text: str) -> None:
         self._ranges: dict[str, list[range]] = {}
         for gtids in text.replace(",", " ").split():
             self.add(gtids)
 
     def add(self, gtids: str) -> None:
-        """Of one server."""
+        """Add the GTIDs of one server, such as `UUID:1-5:8`. Raises CaptureError if they have a tag."""
         server, *texts = gtids.split(":")
         if not all(text[0].isdigit() for text in texts):
             raise CaptureError(f"the GTIDs {gtids} have a tag; only GTIDs without tags are supported")
@@ -52,16 +58,18 @@ class MySqlGtids:
 
     @property
     def lsn(self) -> int:
+        """The address of this set: the number of its transactions."""
         return sum(len(one) for ranges in self._ranges.values() for one in ranges)
 
     def is_within(self, text: str) -> bool:
+        """Return whether the GTID set in `text` includes all of these transactions."""
         return MySqlGtids(f"{text},{self}").lsn == MySqlGtids(text).lsn
 
     def __str__(self) -> str:
         return ",".join(server + "".join(f":{one[0]}-{one[-1]}" for one in ranges) for server, ranges in self._ranges.items())
 
     def __bytes__(self) -> bytes:
-        """As COM_BINLOG_DUMP_GTID takes them."""
+        """Encode the set for COM_BINLOG_DUMP_GTID."""
         parts = [pack("<Q", len(self._ranges))]
         for server, ranges in self._ranges.items():
             parts += [UUID(server).bytes, pack("<Q", len(ranges)), *(pack("<QQ", one.start, one.stop) for one in ranges)]

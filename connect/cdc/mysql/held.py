@@ -1,4 +1,4 @@
-"""Row events of a transaction that may still roll them back.
+"""Buffers the row events of a transaction that may still roll them back.
 
 The server logs changes that it rolls back if the transaction has also created a temporary table, or written to a table without
 transactions. So events wait here for the commit: in memory, and in a temporary file if they are many.
@@ -19,13 +19,16 @@ MEMORY_BYTES = 4 * 2**20
 
 
 class Held:
-    """Events are added, and after `rewind` they are taken: first those in memory. The owner closes it."""
+    """A buffer for one transaction's row events, with savepoints, which spills to a temporary file.
+
+    Add the events, call `rewind`, and then take them in order. The owner closes it.
+    """
 
     def __init__(self) -> None:
         self._entries: deque[Entry] = deque()
-        self._size = 0  # of all that were added
+        self._size = 0  # bytes of all bodies ever added, including those that were rolled back
         self._file: IO[bytes] | None = None
-        self._savepoints: dict[str, tuple[int, int]] = {}
+        self._savepoints: dict[str, tuple[int, int]] = {}  # by name: the number of entries in memory, and the offset in the file
 
     def add(self, code: int, offset: int, body: bytes) -> None:
         self._size += len(body)
@@ -46,7 +49,10 @@ class Held:
         return savepoint in self._savepoints
 
     def roll_back(self, savepoint: str) -> None:
-        """To the start, if the savepoint is not known: the server does not log one that precedes all changes."""
+        """Discard the events after the savepoint.
+
+        If it is unknown, discard all: the server does not log a savepoint that precedes all changes.
+        """
         count, offset = self._savepoints.get(savepoint, (0, 0))
         while len(self._entries) > count:
             self._entries.pop()

@@ -1,4 +1,7 @@
-"""What the topics have of earlier definitions of the tables. The log does not say it. `Position.catalog` is this in JSON."""
+"""What the topics reflect of earlier table definitions, which the log does not say.
+
+It is stored as JSON in `Position.catalog`.
+"""
 
 import json
 from dataclasses import dataclass, field
@@ -7,9 +10,9 @@ from typing import Self
 
 @dataclass(slots=True)
 class History:
-    """Names of columns, by table."""
+    """The composite keys with which the tables were copied, and the columns dropped since then, by table."""
 
-    keys: dict[str, list[str]] = field(default_factory=dict)  # of several columns, with which the tables were copied
+    keys: dict[str, list[str]] = field(default_factory=dict)  # only keys of several columns
     dropped: dict[str, list[str]] = field(default_factory=dict)  # in lower case; events still have their values
 
     def encode(self) -> str:

@@ -20,7 +20,10 @@ ROWS_MAX, CHARACTERS_MAX = 1000, 2**22  # in one step
 def refresh(
     streaming: Streaming, log_end: Callable[[], int], snapshot_of: Callable[[str], Snapshot]
 ) -> Generator[bool, None, None]:
-    """To be advanced between transactions. Each step says whether the stream must wait."""
+    """Publish the rows of stale tables again, one step for each `next`.
+
+    Advance it only between transactions. A step yields True if the stream must wait, and False if it may read on.
+    """
     while True:
         if streaming.position.to_refresh():
             yield from _reach(streaming, log_end())  # first, because a snapshot blocks DDL
@@ -36,6 +39,7 @@ def refresh(
 
 
 def _reach(streaming: Streaming, lsn: int) -> Generator[bool, None, None]:
+    """Let the stream read on until it has reached `lsn`."""
     while streaming.position.lsn < lsn:
         yield False
 

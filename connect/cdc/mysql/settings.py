@@ -14,18 +14,18 @@ MYSQL = {
     "binlog_row_value_options": "",
     "log_replica_updates": "ON",
 }
-READ_ONLY = ("log_bin", "gtid_mode", "log_replica_updates", "log_slave_updates")  # or not changed by one statement
+READ_ONLY = ("log_bin", "gtid_mode", "log_replica_updates", "log_slave_updates")  # need a restart, or several statements
 
 
 def check_settings(found: Mapping[str, str], *, is_mariadb: bool) -> None:
-    """Raises CaptureError, which names all wrong ones."""
+    """Raise CaptureError, naming each wrong setting, if the server's variables do not permit a capture."""
     if wrong := wrong_settings(found, is_mariadb=is_mariadb):
         seen, allowed = (", ".join(f"{name}={values[name]!r}" for name in wrong) for values in (found, wrong))
         raise CaptureError(f"the database has {seen}; set {allowed}, and restart it")
 
 
 def wrong_settings(found: Mapping[str, str], *, is_mariadb: bool) -> dict[str, str]:
-    """With the values that they need. Raises CaptureError if the server is too old."""
+    """Return the needed value of each server variable that is wrong. Raises CaptureError if the server is too old."""
     needed = (MARIADB if is_mariadb else MYSQL) | ({"log_slave_updates": "ON"} if found.get("gtid_slave_pos") else {})
     if needed.keys() - found.keys():
         raise CaptureError(f"the database has version {found['version']}; needed is MySQL 8.0.26, MariaDB 10.5, or a later one")
@@ -33,7 +33,7 @@ def wrong_settings(found: Mapping[str, str], *, is_mariadb: bool) -> dict[str, s
 
 
 def check_filters(databases: Collection[str], *, only: str, ignored: str) -> None:
-    """Raises CaptureError if the server does not log one of these databases."""
+    """Raise CaptureError if `binlog_do_db` (`only`) or `binlog_ignore_db` (`ignored`) excludes one of these databases."""
     for database in sorted(databases):
         if database not in only.split(",") if only else database in ignored.split(","):
             setting = f"binlog_do_db={only!r}" if only else f"binlog_ignore_db={ignored!r}"

@@ -1,4 +1,4 @@
-"""A transaction that sees exactly the commits up to a known set of GTIDs."""
+"""Reads tables in a transaction that sees exactly the commits up to a known set of GTIDs."""
 
 import time
 from collections.abc import Collection, Sequence
@@ -22,7 +22,10 @@ PROBE_S = 1.0  # between two checks whether DDL waits for the snapshot
 
 
 class MySqlSnapshot:
-    """A `Snapshot`, with connections of its own. It gives way to DDL, behind which the statements of services would wait."""
+    """The `Snapshot` for MySQL and MariaDB, with connections of its own.
+
+    It gives way to DDL, behind which the statements of services would wait.
+    """
 
     def __init__(self, url: str, tables: Collection[tuple[str, str]]) -> None:
         self._names = {".".join(name): name for name in tables}
@@ -36,7 +39,7 @@ class MySqlSnapshot:
             on_failure.pop_all()
 
     def _begin(self, tables: Sequence[tuple[str, str]]) -> None:
-        """For the first of the tables, or for all.
+        """Start the snapshot's transaction for all of these tables, or on MySQL usually only for the first.
 
         A table that got its name after the start would be read as it was at the start: empty, perhaps. The start releases the
         locks of its own connection, so the guard holds them meanwhile.
@@ -56,7 +59,10 @@ class MySqlSnapshot:
         self.address: Address = {"server_id": 0, "file": file, "pos": int(offset), "row": 0}
 
     def read(self, full_name: str, after: Key | None) -> tuple[Table, Rows]:
-        """On MySQL, `lsn` and `address` can advance from one table to the next."""
+        """Return a table and its rows in key order, after the key `after`.
+
+        On MySQL, each table may get a new transaction, so `lsn` and `address` can advance.
+        """
         name, names = self._names[full_name], list(self._names.values())
         if name not in self._tables:
             self._begin(names[names.index(name) :])
@@ -75,13 +81,14 @@ class MySqlSnapshot:
 
 
 class _Probe:
-    """Ends a read with SnapshotError if DDL waits for it. It uses a second connection of its owner."""
+    """A periodic check that ends a read with SnapshotError if DDL waits for it. It uses a second connection of its owner."""
 
     def __init__(self, guard: Connection, tables: Collection[tuple[str, str]]) -> None:
         self._guard, self._tables, self._probe_at = guard, tables, time.monotonic() + PROBE_S
         guard.run("SET lock_wait_timeout = 1")
 
     def giving_way(self, rows: Rows) -> Rows:
+        """Yield the rows, but raise SnapshotError if DDL waits for one of the tables."""
         with closing(rows):
             for row in rows:
                 yield row
@@ -89,7 +96,10 @@ class _Probe:
                     self._probe()
 
     def _probe(self) -> None:
-        """A reader has to wait if DDL does. The capture's user may not see the sessions of others."""
+        """Raise SnapshotError if a new reader of the tables has to wait, which it does behind waiting DDL.
+
+        The process list would not do: the capture's user may not see the sessions of others.
+        """
         started_at = time.monotonic()
         try:
             _block_ddl(self._guard, self._tables)
@@ -99,7 +109,7 @@ class _Probe:
 
 
 def scan(url: str, name: tuple[str, str]) -> tuple[Table, Rows]:
-    """A table as it is when its first row is read, without a lock on the server."""
+    """Return a table and its rows as they are when the first is read, without blocking writes."""
     with closing(Connection(url)) as connection:
         columns, key = Catalog(connection).describe(*name)
 
@@ -124,18 +134,19 @@ def _allow_long_queries(connection: Connection) -> None:
 
 
 def _block_ddl(connection: Connection, tables: Collection[tuple[str, str]]) -> None:
-    """Until the transaction ends, if there is one."""
+    """Take metadata locks on the tables, which block DDL until the connection's transaction ends, if there is one."""
     for name in tables:
         connection.run(f"SELECT * FROM {quoted(*name)} LIMIT 0")
 
 
 def _guard_names(guard: Connection, tables: Collection[tuple[str, str]]) -> None:
+    """Begin a transaction on the guard connection that keeps the tables from being renamed or altered."""
     guard.run("START TRANSACTION READ ONLY")
     _block_ddl(guard, tables)
 
 
 def _block_writes(connection: Connection, guard: Connection, tables: Sequence[tuple[str, str]]) -> Sequence[tuple[str, str]]:
-    """Returns the tables that are locked.
+    """Block writes to the first table or, failing that, to the whole server. Return the tables that are locked.
 
     LOCK TABLES names only one: with two, it can cause a deadlock, and the server then rolls back the service's transaction.
     FLUSH TABLES comes second: even if it times out, each table that a long query uses is blocked until that query ends.
@@ -154,6 +165,7 @@ def _block_writes(connection: Connection, guard: Connection, tables: Sequence[tu
 
 
 def _start_mariadb(connection: Connection) -> tuple[Gtids, str, str]:
+    """Start a snapshot on MariaDB, and return its GTIDs, log file and offset."""
     connection.run(START)
     status = dict(connection.run("SHOW STATUS LIKE 'binlog_snapshot_%'"))
     file, offset = status["Binlog_snapshot_file"], status["Binlog_snapshot_position"]
@@ -164,7 +176,10 @@ def _start_mariadb(connection: Connection) -> tuple[Gtids, str, str]:
 
 
 def _start_mysql(connection: Connection) -> tuple[Gtids, str, str]:
-    """MySQL does not say which commits a snapshot sees. So writes must be blocked meanwhile."""
+    """Start a snapshot on MySQL, and return its GTIDs, log file and offset.
+
+    Writes must be blocked meanwhile, because MySQL does not say which commits a snapshot sees.
+    """
     connection.run(START)
     gtids, (file, offset, *_) = connection.committed(), connection.log_status()
     connection.run("UNLOCK TABLES")
@@ -172,6 +187,6 @@ def _start_mysql(connection: Connection) -> tuple[Gtids, str, str]:
 
 
 def _after(key: Sequence[str], values: Sequence[str]) -> str:
-    """`(a, b) > (1, 2)` in the form for which the server searches the index."""
+    """Build the condition `(a, b) > (1, 2)` in the expanded form for which the server searches the index."""
     column, value = quoted(key[0]), values[0]
     return f"{column} > {value}" + (f" OR {column} = {value} AND ({_after(key[1:], values[1:])})" if key[1:] else "")

@@ -1,4 +1,4 @@
-"""MySQL or MariaDB as a `Source`. The capture stores nothing there, and the server keeps no log for it."""
+"""The `Source` for MySQL and MariaDB. The capture stores nothing there, and the server keeps no log for it."""
 
 from collections.abc import Callable, Generator
 from contextlib import closing
@@ -56,7 +56,10 @@ class MySqlSource:
         return findings(self._connection, self._catalog, self._config)
 
     def take_turn(self) -> bool:
-        """Waits for a second: the server may not have noticed yet that the previous attempt has ended."""
+        """Try to take the capture's named lock, and return whether that succeeded.
+
+        It waits for a second: the server may not have noticed yet that the previous attempt has ended.
+        """
         self._connection.run(f"SET wait_timeout = {TURN_S}")
         return bool(self._connection.value("GET_LOCK(%s, 1)", self._lock) == "1")
 
@@ -85,14 +88,17 @@ class MySqlSource:
         return position
 
     def _history(self, position: Position) -> History:
-        """That of a table begins with its copy."""
+        """Return the history to store: the stored one for tables whose copy has begun, and the current keys of the others."""
         stored = History.decode(position.catalog)
         keys = {".".join(name): list(key) for name, key in self._catalog.listed_keys.items() if len(key) > 1}
         keys |= {name: key for name, key in stored.keys.items() if name in position.tables}
         return History(keys, {name: columns for name, columns in stored.dropped.items() if name in position.tables})
 
     def _check_log(self, position: Position) -> None:
-        """Before a copy, which may take hours."""
+        """Raise LostChangesError if the binary log cannot be read from the position.
+
+        This runs before a copy, which may take hours.
+        """
         committed = str(self._connection.committed())
         try:
             gtids = self._connection.gtids(position.token)
@@ -166,7 +172,7 @@ class MySqlSource:
 
 
 class BinlogStream:
-    """A `Stream`. It owns its parts."""
+    """The `Stream` of the binary log, which also refreshes stale tables between transactions. It closes its parts."""
 
     def __init__(self, dump: Dump, binlog: Binlog, streaming: Streaming, refreshing: Generator[bool, None, None]) -> None:
         self._dump, self._binlog, self._streaming, self._refreshing = dump, binlog, streaming, refreshing
@@ -180,7 +186,7 @@ class BinlogStream:
         return event is not None
 
     def confirm(self, lsn: int) -> None:
-        """The server removes its log by age."""
+        """Do nothing: the server removes its log by age."""
 
     def close(self) -> None:
         self._refreshing.close()

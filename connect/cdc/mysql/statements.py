@@ -1,4 +1,7 @@
-"""Which tables a statement of the binary log changes without logging rows. The server has accepted it, so its syntax is right."""
+"""Finds the tables that a statement in the binary log changes without logging rows.
+
+The server has accepted the statement, so its syntax is valid.
+"""
 
 import re
 from collections.abc import Collection, Iterator, Sequence
@@ -32,6 +35,8 @@ FAMILIES = {  # with a strict sql_mode, a column keeps its values if it gets one
 
 
 class Effect(Enum):
+    """What a statement has done to a table without logging its rows."""
+
     WRITTEN = auto()  # by INSERT, UPDATE, DELETE or LOAD
     EMPTIED = auto()  # or dropped
     REFILLED = auto()  # it has other rows now, or other keys
@@ -41,33 +46,41 @@ class Effect(Enum):
 
 
 class Tables(Protocol):
-    """Names of columns are in lower case."""
+    """The facts about tables that are needed to interpret a statement. Names of columns are in lower case."""
 
     def columns(self, name: Name) -> Collection[str]:
-        """Those that the table has now."""
+        """Return the names of the table's current columns."""
 
     def primary_key(self, name: Name) -> Collection[str]:
-        """The one that the table has now."""
+        """Return the columns of the table's current primary key."""
 
     def key_before(self, name: Name) -> Collection[str]:
-        """The one with which the table was copied, if it has several columns."""
+        """Return the columns of the key with which the table was copied, if it has several; otherwise none."""
 
     def dropped_before(self, name: Name) -> Collection[str]:
-        """Since the table was copied, also by this statement."""
+        """Return the columns that were dropped since the table was copied, including by this statement."""
 
     def type_before(self, name: Name, column: str) -> str:
-        """As `Definition.type` before the statement; empty if that is not known, or if a label is gone."""
+        """Return the column's `Definition.type` before the statement.
+
+        It is empty if that is not known, or if a label of an enum or set is gone.
+        """
 
 
 @dataclass(frozen=True, slots=True)
 class Statement:
-    database: str  # the current one
+    """An SQL statement from the binary log, split into tokens, whose effects on tables can be determined."""
+
+    database: str  # the session's default database
     words: Words
     tables: Tables
-    is_strict: bool  # its sql_mode
+    is_strict: bool  # it ran with a strict sql_mode
 
     def effects(self) -> list[tuple[Name, Effect]]:
-        """In the order of the statement. The table `*` stands for all tables of a database."""
+        """Return the tables that the statement affects, each with its effect, in the statement's order.
+
+        The table `*` stands for all tables of a database.
+        """
         words = self.words
         match upper := _upper(words):
             case ["INSERT" | "REPLACE", *_]:
@@ -107,7 +120,7 @@ class Statement:
         return [(name, column) for name, action in self._actions() if (column := _dropped_column(action))]
 
     def _actions(self) -> list[tuple[Name, Words]]:
-        """Of ALTER TABLE; other statements have none."""
+        """Return the comma-separated actions of ALTER TABLE, each with the table. Other statements have none."""
         words = _after(self.words[1:], {"ONLINE", "IGNORE"})
         if _upper([*self.words[:1], *words[:1]]) != ["ALTER", "TABLE"]:
             return []
@@ -116,7 +129,7 @@ class Statement:
         return [(name, action) for action in _split(actions, {","})]
 
     def _name(self, words: Words) -> tuple[Name, Words]:
-        """Of the table with which the words begin, and the words after it."""
+        """Parse the table name at the start of the tokens, and return it with the remaining tokens."""
         words = _after(words, {"."})
         if len(words) > 2 and words[1] == ".":
             return (_plain(words[0]), _plain(words[2])), words[3:]
@@ -147,7 +160,7 @@ class Statement:
         return [(name, effect)]
 
     def _redefined(self, name: Name, action: Words) -> tuple[Effect, Collection[str]]:
-        """With the columns whose values or names may change."""
+        """Return the effect of one ALTER TABLE action on the values, and the columns whose values or names may change."""
         verb, rest = action[0].upper(), _after(action[1:], {"COLUMN", "IF", "NOT", "EXISTS"})
         upper, names = _upper(rest), [_plain(word).lower() for word in rest]
         match verb:
@@ -170,7 +183,7 @@ class Statement:
                 return Effect.REDEFINED, ()
 
     def _written(self, words: Words) -> list[Name]:
-        """By UPDATE or DELETE, which may join tables that they only read."""
+        """Return the tables that an UPDATE or DELETE writes. It may also join tables that it only reads."""
         is_update, words = _upper(words[:1]) == ["UPDATE"], _after(words[1:], MODIFIERS)
         if is_update:
             middle = _find(words, {"SET"})
@@ -187,13 +200,14 @@ class Statement:
         return [name for name, alias in self._references(words[middle + 1 :]) if alias in aliases] or targets
 
     def _has(self, name: Name, alias: str, column: Words) -> bool:
+        """Return whether the assigned column may belong to this table."""
         if len(column) > 1:
             return column[-2].lower() == alias
         known = self.tables.columns(name)
         return not known or column[-1].lower() in known
 
     def _references(self, words: Words) -> Iterator[tuple[Name, str]]:
-        """The tables of a join, with their aliases in lower case."""
+        """Yield the tables of a join, with their aliases in lower case."""
         for part in _split(words, JOINS):
             if part[0] != "(":
                 name, rest = self._name(part)
@@ -206,7 +220,10 @@ class Statement:
 
 
 def words_of(statement: str, *, has_escapes: bool = True) -> list[str]:
-    """Without texts and comments, and without MariaDB's `SET STATEMENT ... FOR` and `ANALYZE`, which run what follows."""
+    """Split a statement into tokens, without comments, and with `'` for each string literal.
+
+    MariaDB's prefixes `SET STATEMENT ... FOR` and `ANALYZE`, which run what follows, are removed.
+    """
     words = [text or word for text, word in TOKENS[has_escapes].findall(statement) if text or word]
     while True:
         match _upper(words[:3]):
@@ -237,11 +254,12 @@ def _upper(words: Words) -> list[str]:
 
 
 def _after(words: Words, skipped: Collection[str]) -> Words:
+    """Return the tokens without the leading keywords that are in `skipped`."""
     return words[len(list(takewhile(lambda word: word.upper() in skipped, words))) :]
 
 
 def _places(words: Words, wanted: Collection[str]) -> Iterator[int]:
-    """Of these keywords or signs outside of parentheses. After a dot, a keyword is a name."""
+    """Yield the indexes of these keywords or signs outside of parentheses. After a dot, a keyword is a name."""
     depth = 0
     for place, word in enumerate(words):
         if depth == 0 and word.upper() in wanted and (word in ",)" or place == 0 or words[place - 1] != "."):
@@ -250,6 +268,7 @@ def _places(words: Words, wanted: Collection[str]) -> Iterator[int]:
 
 
 def _find(words: Words, wanted: Collection[str]) -> int:
+    """Return the index of the first of these keywords outside of parentheses, or the number of tokens."""
     return next(_places(words, wanted), len(words))
 
 

@@ -1,4 +1,6 @@
-"""From the events of the binary log to changes. If an event hides changes of a table, that is copied again, or the capture stops.
+"""Turns the events of the binary log into changes.
+
+If an event hides changes of a table, the table is copied again, or the capture stops.
 
 https://mariadb.com/kb/en/2-binlog-event-header/
 
@@ -37,7 +39,7 @@ UNREADABLE = {26: "an incident", 40: "a compressed transaction", 42: "a GTID wit
 
 
 class Code:
-    """Types of events. The members of an Enum are slower to look up."""
+    """The type codes of binary log events. They are plain numbers, because the members of an Enum are slower to look up."""
 
     QUERY = 2
     ROTATE = 4
@@ -51,12 +53,14 @@ class Code:
 
 
 class Tables(Lookup, Protocol):
+    """The lookups in the server's current catalog that the stream needs. `Catalog` implements them."""
+
     @property
     def is_case_sensitive(self) -> bool:
-        """For names of tables."""
+        """Whether the server distinguishes upper and lower case in table names."""
 
     def describe(self, database: str, name: str) -> tuple[Sequence[Definition], Sequence[str]]:
-        """The columns and the key as they are now; empty if the table does not exist."""
+        """Return the table's current columns and key, both empty if the table does not exist."""
 
     def primary_key(self, database: str, table: str) -> Sequence[str]: ...
 
@@ -71,17 +75,22 @@ class Described:
 
 @dataclass(slots=True)
 class Transaction:
+    """The state of the transaction that is being read from the binary log."""
+
     gtid: str = ""
-    is_one_statement: bool = False
+    is_one_statement: bool = False  # it ends with its first statement, without a commit event
     is_xa: bool = False
-    maps: dict[int, TableMap] = field(default_factory=dict)  # of the captured tables
-    has_sent: bool = False
-    held: Held | None = None  # from where on it may be rolled back
-    is_committed: bool = False
+    maps: dict[int, TableMap] = field(default_factory=dict)  # of the captured tables, by table id
+    has_sent: bool = False  # rows were passed to `Streaming`, and cannot be rolled back
+    held: Held | None = None  # buffers the row events, from the point at which they may be rolled back
+    is_committed: bool = False  # its end was read, so the held events are being released
 
 
 class Binlog:
-    """One run of the stream, which begins after `gtids`. Its owner calls `release` until that is false, and then `on_event`."""
+    """The interpreter that turns binary log events after `gtids` into calls of a `Streaming`, for one run of the stream.
+
+    Its owner calls `release` until that returns False, and then `on_event`.
+    """
 
     def __init__(
         self,
@@ -95,7 +104,7 @@ class Binlog:
     ) -> None:
         self._streaming, self._gtids, self._catalog, self._recopy, self._notify = streaming, gtids, catalog, recopy, notify
         self._described = described or Described()
-        self._columns: dict[Name, Sequence[Definition]] = {}  # at this place of the log; empty after DDL
+        self._columns: dict[Name, Sequence[Definition]] = {}  # at the current address of the log; empty after DDL
         self._transaction = Transaction()
         self._known: dict[Name, tuple[bytes, TableMap]] = {}  # the last description of each table
         self._file, self._offset, self._has_checksums = "", 0, False
@@ -106,7 +115,7 @@ class Binlog:
             self._transaction.held = None
 
     def release(self) -> bool:
-        """Passes on the next event that was held until its commit. False if there is none."""
+        """Pass on the next row event that was buffered until its commit. Return False if there is none."""
         transaction = self._transaction
         if transaction.held is None or not transaction.is_committed:
             return False
@@ -119,7 +128,7 @@ class Binlog:
         return True
 
     def on_event(self, event: bytes) -> None:
-        """Raises LostChangesError, and DatabaseError for a wrong checksum."""
+        """Handle one event of the binary log. Raises LostChangesError, and DatabaseError for a wrong checksum."""
         seconds, code, server_id, size, end, event_flags = HEADER.unpack_from(event)
         if code == Code.FORMAT:
             self._has_checksums = event[-5] == 1
@@ -217,7 +226,10 @@ class Binlog:
     # Statements.
 
     def _statement(self, database: str, text: bytes, variables: bytes) -> Statement:
-        """It has the client's character set, unless the server has written it in UTF-8."""
+        """Decode the text of a query event, and split it into tokens.
+
+        It is in the client's character set, unless the server has generated it in UTF-8.
+        """
         if text in (b"BEGIN", b"COMMIT"):
             return Statement(database, [text.decode()], self, is_strict=True)
         found = _variables(EventBytes(variables))
@@ -258,13 +270,17 @@ class Binlog:
             held.roll_back(savepoint)
 
     def _remember(self, dropped: Sequence[tuple[Name, str]]) -> None:
+        """Add the dropped columns of captured tables to the history in the position."""
         for name, column in ((".".join(one), column) for written, column in dropped for one in self._captured(written)):
             history = History.decode(self._streaming.position.catalog)
             history.dropped[name] = sorted({*history.dropped.get(name, ()), column})
             self._streaming.position = replace(self._streaming.position, catalog=history.encode())
 
     def _on_effects(self, effects: Sequence[tuple[Name, Effect]], *, is_temporary: bool) -> None:
-        """With `is_temporary`, a name may be that of a temporary table. A new copy is right in both cases."""
+        """Apply a statement's effects, at most one for each captured table.
+
+        With `is_temporary`, a name may be that of a temporary table. A new copy is right in both cases.
+        """
         found: dict[Name, Effect] = {}
         for written, effect in effects:
             for name in self._captured(written):
@@ -293,13 +309,13 @@ class Binlog:
             streaming.on_truncate([table], self._address(0), is_refilled=effect is Effect.REFILLED)
 
     def _captured(self, name: Name) -> list[Name]:
-        """The captured tables that a name in a statement stands for."""
+        """Return the captured tables that a name in a statement stands for."""
         database, table = name if self._catalog.is_case_sensitive else (name[0].lower(), name[1].lower())
         start, tables = f"{database}.", self._streaming.position.tables
         names = [one.removeprefix(start) for one in tables if one.startswith(start)] if table == "*" else [table]
         return [(database, one) for one in names if start + one in tables]
 
-    # What a statement needs to know.
+    # The protocol `statements.Tables`.
 
     def columns(self, name: Name) -> list[str]:
         return [column.lower() for one in self._captured(name) for column in self._catalog.types(*one)]
@@ -327,7 +343,7 @@ class Binlog:
 
 
 def _variables(variables: EventBytes) -> dict[int, int]:
-    """Of a query, up to the client's character set. https://mariadb.com/kb/en/query_event/"""
+    """Parse a query event's status variables, up to the client's character set. https://mariadb.com/kb/en/query_event/"""
     found: dict[int, int] = {}
     while CHARSET not in found and (data := variables.read(1)) and (code := data[0]) in (CATALOG, *VARIABLE_BYTES):
         found[code] = variables.number(variables.number() if code == CATALOG else VARIABLE_BYTES[code])

@@ -1,4 +1,4 @@
-"""The event that describes a table before each statement's rows.
+"""Parses the table map event, which describes a table before each statement's rows.
 
 With `binlog_row_metadata=FULL` it has names, keys and character sets as they were at that time. So the capture needs neither a
 parser of DDL nor a history of schemas. https://mariadb.com/kb/en/table_map_event/
@@ -54,34 +54,38 @@ HIDDEN = re.compile(r"DB_ROW_HASH_\d+")  # MariaDB's last columns, for unique in
 
 
 class Lookup(Protocol):
-    """What the binary log does not say."""
+    """The lookups on the server for what a table map event does not say."""
 
     is_mariadb: bool
 
-    def decoder(self, collation: int) -> Decode: ...
+    def decoder(self, collation: int) -> Decode:
+        """Return the function that decodes bytes in the character set of this collation id."""
 
     def types(self, database: str, table: str) -> Mapping[str, str]:
-        """Of the columns that the table has now."""
+        """Return the SQL type of each column that the table has now, by name."""
 
 
 class EventBytes(BytesIO):
-    """Numbers are little-endian."""
+    """A reader of the fields in a binary log event. Numbers are little-endian."""
 
     def number(self, size: int = 1) -> int:
         return int.from_bytes(self.read(size), "little")
 
     def packed(self) -> int:
+        """Read a length-encoded integer."""
         first = self.number()
         return first if first < 251 else self.number({252: 2, 253: 3, 254: 8}[first])
 
     def sized(self) -> bytes:
+        """Read a length-encoded integer, and then that many bytes."""
         return self.read(self.packed())
 
     def identifier(self) -> str:
+        """Read a name that has a length byte before it, and a zero byte after it."""
         return self.read(self.number() + 1)[:-1].decode()
 
     def numbers(self) -> list[int]:
-        """Packed ones, up to the end."""
+        """Read length-encoded integers up to the end."""
         found = []
         while self.read(1):
             self.seek(-1, 1)
@@ -91,6 +95,8 @@ class EventBytes(BytesIO):
 
 @dataclass(frozen=True, slots=True)
 class TableMap:
+    """A table as the binary log describes it, with the readers for the values of its rows."""
+
     table: Table
     cells: tuple[Cell, ...]  # also for hidden columns
     columns: Sequence[Definition]
@@ -100,7 +106,7 @@ class TableMap:
 
 
 def parse_table_map(database: str, name: str, data: bytes, lookup: Lookup) -> TableMap:
-    """`data` follows the names. Raises LostChangesError."""
+    """Parse a table map event, of which `data` is the part after the names. Raises LostChangesError."""
     event = EventBytes(data)
     codes, parameters = event.sized(), EventBytes(event.sized())
     nullable = event.number((len(codes) + 7) // 8)
@@ -123,7 +129,10 @@ def parse_table_map(database: str, name: str, data: bytes, lookup: Lookup) -> Ta
 
 
 class Details:
-    """Each field has entries only for the columns that it applies to. So the columns take theirs in order."""
+    """A reader of the type parameters and optional fields of a table map event.
+
+    Each field has entries only for the columns that it applies to, so `complete` must be called for the columns in order.
+    """
 
     def __init__(
         self, parameters: EventBytes, fields: Mapping[int, EventBytes], lookup: Lookup, types: Mapping[str, str]
@@ -134,6 +143,7 @@ class Details:
         self._label_collations = _collations(fields[USUAL_LABEL_COLLATION], fields[LABEL_COLLATIONS])
 
     def complete(self, column: Definition) -> tuple[Definition, Cell]:
+        """Consume the next column's details, and return its full definition and the reader for its values."""
         if column.type in WITH_SIGN:
             column = replace(column, is_unsigned=next(self._unsigned))
         match column.type:
@@ -169,7 +179,10 @@ class Details:
                 return column, cells.integer(INTEGER_BYTES[name], is_signed=not column.is_unsigned)
 
     def _char(self, column: Definition) -> tuple[Definition, Cell]:
-        """The first parameter is the real type. Two of its bits are the high bits of the size, inverted."""
+        """Complete a column logged as CHAR, which may be an ENUM or a SET.
+
+        The first parameter is the real type. Two of its bits are the high bits of the size, inverted.
+        """
         first = self._parameter()
         name, size = TYPES[first | 0x30], (~first & 0x30) << 4 | self._parameter()
         if name == "char":
@@ -189,7 +202,10 @@ class Details:
 
 
 def _collations(usual: EventBytes, each: EventBytes) -> Iterator[int]:
-    """The server writes the shorter form: the usual collation with pairs of exceptions, or one for each column."""
+    """Return the collation ids of the columns in order.
+
+    The server writes the shorter form: the usual collation with pairs of exceptions, or one for each column.
+    """
     if numbers := usual.numbers():
         exceptions = dict(zip(numbers[1::2], numbers[2::2], strict=True))
         return (exceptions.get(place, numbers[0]) for place in count())
