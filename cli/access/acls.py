@@ -31,7 +31,7 @@ COLUMNS = ("principal", "permission", "operation", "resource", "host")
 
 
 def resource(text: str) -> Resource:
-    """TYPE:NAME, for `type=`. The cluster has no name."""
+    """Parse a command-line argument TYPE:NAME into an ACL resource type and name. The resource `cluster` needs no name."""
     word, _, name = text.partition(":")
     kind = TYPES.get(word)
     if kind is None:
@@ -44,7 +44,7 @@ def resource(text: str) -> Resource:
 
 
 def operation(text: str) -> Operation:
-    """For `type=`."""
+    """Parse a command-line argument such as `read` or `describe-configs` into an ACL operation."""
     word = text.lower().replace("_", "-")
     if word not in WORDS:
         raise click.BadParameter(unknown("operation", text, WORDS))
@@ -147,7 +147,7 @@ def create_acls(
             raise click.UsageError(problem)
         if not as_written:
             refuse(spelling.of_acl(acl))
-    policy = read_policy(admin)  # before: the new rules may take this permission away
+    policy = read_policy(admin)  # read it first: the new ACLs may revoke the permission to read it
     of_tenants = beyond_tenants(admin, wanted) if policy is not None and policy.is_enforced else []
     if deny or (policy is not None and policy.allow_without_acl):  # then the first ACL of a resource excludes all others
         warn_of_dependents(admin, new_acls=wanted)
@@ -230,11 +230,13 @@ def explain(user: str, operation: Operation, resource: Resource, host: str, admi
 
 
 def _filter(user: str | None, resource: Resource | None, operation: Operation | None) -> AclFilter:
+    """Build the filter that selects the ACLs of a user, a resource and an operation. None matches any."""
     kind, name = resource or (ResourceType.ANY, None)
     return AclFilter(kind, PatternType.ANY, name, user, operation=operation or Operation.ANY)
 
 
 def _row(acl: Acl) -> dict[str, Any]:
+    """Return an ACL as a row of output."""
     return {
         "principal": acl.principal,
         "permission": word_of(acl.permission),

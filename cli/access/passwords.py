@@ -11,6 +11,10 @@ PASSWORD_BYTES_MAX = 1 << 16
 
 
 def read_password(file: BinaryIO | None = None, *, twice: bool = False) -> str:
+    """Read a password from the first line of `file`, or else from a prompt or the piped standard input.
+
+    With `twice`, the prompt asks for it a second time. Raises UsageError if the first line is empty.
+    """
     if file is None and sys.stdin.isatty():
         return str(click.prompt("Password", hide_input=True, confirmation_prompt=twice))
     name = getattr(file, "name", "the standard input")

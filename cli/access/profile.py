@@ -107,7 +107,7 @@ def create(name: str, **given: Any) -> None:
 
 
 def _absolute(path: str) -> str:
-    """The profile is for all directories."""
+    """Return the path as an absolute one, so that the profile works from any directory."""
     return str(Path(path).expanduser().absolute())
 
 

@@ -14,7 +14,7 @@ from quorumlog.cli.output import output_option, print_rows, printable
 
 
 def entity_options(command: Any) -> Any:
-    """--user, --client-id, --ip, and an option for the quota of each of them."""
+    """Add the options that select a quota entity to a command: --user, --client-id, --ip, and a --...-default for each."""
     for kind in reversed(TYPES):
         words = {"user": "user", "client-id": "client id", "ip": "address"}[kind]
         command = click.option(
@@ -27,7 +27,10 @@ def entity_options(command: Any) -> Any:
 
 
 def entity_of(options: Mapping[str, Any]) -> Entity:
-    """The entity that the options name. Raises UsageError."""
+    """Return the quota entity (user, client id or address) that the `entity_options` select.
+
+    A name of None means the default entity. Raises UsageError if the options conflict.
+    """
     entity: dict[str, str | None] = {}
     for kind in TYPES:
         name, is_each = options[kind.replace("-", "_")], options[f"{kind.replace('-', '_')}_default"]
@@ -42,7 +45,7 @@ def entity_of(options: Mapping[str, Any]) -> Entity:
 
 @parsed
 def limit_of(text: str) -> tuple[str, float]:
-    """KEY=VALUE, for `type=`: producer_byte_rate=10MB/s, request_percentage=50."""
+    """Parse a quota such as producer_byte_rate=10MB/s or request_percentage=50 into its key and its numeric value."""
     key, value = assignment(text)
     return key, value_of(key, value)
 
@@ -109,6 +112,7 @@ def delete_quotas(keys: tuple[str, ...], dry_run: bool, yes: bool, admin: Admin,
 
 
 def _required(options: Mapping[str, Any]) -> Entity:
+    """Return the quota entity that the options select. Raises UsageError if they select none."""
     entity = entity_of(options)
     if not entity:
         raise click.UsageError("give --user, --client-id or --ip, or the option for the default of one of them")
@@ -116,15 +120,20 @@ def _required(options: Mapping[str, Any]) -> Entity:
 
 
 def _stored(client: Quotas, entity: Entity, *, is_strict: bool) -> Entity:
-    """As it is written, if there are quotas under that name: they must stay removable."""
+    """Return the entity in the spelling under which its quotas are stored.
+
+    That is the spelling that nodes use, unless quotas exist under the name as written: those must stay removable.
+    """
     known = as_node_knows(entity)
     return entity if known == entity or client.describe(entity, strict=is_strict) else known
 
 
 def _row(limit: Limit) -> dict[str, Any]:
+    """Return one quota as a row of output."""
     names = {kind: (limit.entity[kind] or EACH) if kind in limit.entity else None for kind in TYPES}
     return {**names, "quota": limit.key, "value": int(limit.value) if limit.value.is_integer() else limit.value}
 
 
 def _title(entity: Entity) -> str:
+    """Return a quota entity as text for messages, such as "user alice, client-id shop"."""
     return printable(", ".join(f"{kind} {name or EACH}" for kind, name in entity.items()))

@@ -1,4 +1,4 @@
-"""`quorumlog tokens`: credentials that expire, which a user gives to its workers (KIP-48)."""
+"""`quorumlog tokens`: delegation tokens, the expiring credentials that a user gives to its workers (KIP-48)."""
 
 from functools import partial
 from typing import Any
@@ -103,5 +103,6 @@ def expire(token_id: str, dry_run: bool, yes: bool, admin: Admin) -> None:
 
 
 def _row(token: Token) -> dict[str, Any]:
+    """Return a delegation token as a row of output, without its password."""
     names = {"id": token.id, "owner": token.owner, "requester": token.requester, "renewers": list(token.renewers)}
     return names | {"expires": utc_text(token.expires_ms), "ends": utc_text(token.ends_ms)}

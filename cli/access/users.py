@@ -1,4 +1,4 @@
-"""`quorumlog users`: who can log in with a password."""
+"""`quorumlog users`: the users that can log in with a password."""
 
 from collections.abc import Sequence
 from functools import partial

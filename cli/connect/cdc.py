@@ -89,7 +89,9 @@ def run(path: Path, until_current: bool, metrics: str | None, bootstrap_servers:
             try:
                 source.tables()
             except CaptureError:
-                if not source.take_turn():  # with the turn, the capture releases tables that it harms before it ends
+                if (
+                    not source.take_turn()
+                ):  # if it became the active process, the capture releases tables that it harms before it exits
                     raise
         update_metrics = serve_metrics(metrics, serve)
 
@@ -160,7 +162,10 @@ def status(path: Path, bootstrap_servers: Servers, output: str) -> None:
 
 
 def _state(source: "Source", config: Config, position: Position | None) -> tuple[dict[str, object], str]:
-    """And why the capture cannot start. The slot matters most then."""
+    """Return the row that `cdc status` prints, and the reason why the capture cannot start ("" if it can).
+
+    A capture that cannot start still gets a row, because the lag of its replication slot matters most then.
+    """
     try:
         tables, refusal = [table.full_name for table in source.tables()], ""
     except CaptureError as error:
@@ -241,6 +246,7 @@ STATES = {
 
 
 def _doing(progress: "Progress") -> str:
+    """Describe the progress of a capture in one line: the rows copied so far, or the changes published."""
     if progress.state != "copying":
         return f"{counted(progress.changes, 'change')} published, the last one after {progress.behind_s:.1f} s"
     of_all = f" of about {progress.table_rows}" if progress.table_rows > 0 else ""
@@ -248,6 +254,7 @@ def _doing(progress: "Progress") -> str:
 
 
 def _source(config: Config) -> "contextlib.closing[Source]":
+    """Open the capture's database, as a context manager that closes it."""
     from quorumlog.connect.cdc.change_capture import open_source
 
     return contextlib.closing(open_source(config))
@@ -255,6 +262,6 @@ def _source(config: Config) -> "contextlib.closing[Source]":
 
 @contextlib.contextmanager
 def _one_line() -> Iterator[None]:
-    """Errors of the capture, also libraries that are not installed, become one line."""
+    """Turn errors of the capture and missing libraries within the block into a one-line error of the command."""
     with one_line(CaptureError, PassingError), needing("cdc"):
         yield

@@ -20,7 +20,7 @@ KEY_MAX = 200  # characters of an example
 
 
 def verify_tables(config: Config, admin: Admin, patterns: Sequence[str], output: str) -> bool:
-    """Prints the results. Whether each table was compared, and is equal."""
+    """Compare the captured tables with their topics, print the results, and return whether all were compared and equal."""
     from quorumlog.connect.cdc.change_capture import open_source  # these need the extra `cdc`
     from quorumlog.connect.cdc.verifying import Verifier
 
@@ -41,6 +41,7 @@ def verify_tables(config: Config, admin: Admin, patterns: Sequence[str], output:
 
 
 def _lines(result: "Result") -> Iterator[str]:
+    """Yield the result of one table as lines of text: the verdict, examples of differences, and a remark."""
     counts = [f"{getattr(result, name)} {text}" for name, text in PROBLEMS.items() if getattr(result, name)]
     yield f"{result.table}: {result.verdict}, {', '.join([counted(result.rows, 'row'), *counts])}"
     for one in result.examples:

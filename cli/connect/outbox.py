@@ -131,6 +131,7 @@ def run(
 
 
 def _show(report: Report, progress: "Progress") -> None:
+    """Pass the relay's progress to the report on stderr."""
     report.show(
         state="this relay publishes" if progress.has_turn else "another relay publishes, this one is ready",
         problem=progress.problem,
@@ -141,6 +142,7 @@ def _show(report: Report, progress: "Progress") -> None:
 
 
 def _source(database: "Database", replication: bool) -> "Polling":
+    """Return the reader of the outbox: one that follows PostgreSQL's log if `replication` is set, otherwise one that polls."""
     from quorumlog.connect.outbox.polling import Polling
 
     if not replication:
@@ -152,7 +154,7 @@ def _source(database: "Database", replication: bool) -> "Polling":
 
 @contextlib.contextmanager
 def _database(url: str, table: str) -> Iterator["Database"]:
-    """Errors of the database, also of those that are not installed, become one line."""
+    """Open the outbox database for the block. Its errors and missing libraries become a one-line error of the command."""
     with one_line(OutboxError):
         with needing("outbox"):
             from quorumlog.connect.outbox.database import Database

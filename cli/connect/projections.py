@@ -117,6 +117,7 @@ def drop(projection: str, version: int, url: str, dry_run: bool, yes: bool) -> N
 
 
 def _check_unused(engine: "Engine", projection: str, version: int) -> None:
+    """Raise ClickException if the version of the projection does not exist, or if readers use it."""
     from quorumlog.clients.projections import versions_of
 
     found = next((one for one in versions_of(engine) if (one.projection, one.number) == (projection, version)), None)
@@ -128,7 +129,7 @@ def _check_unused(engine: "Engine", projection: str, version: int) -> None:
 
 @contextlib.contextmanager
 def _database(url: str) -> Iterator["Engine"]:
-    """Errors of the database, also of a driver that is not installed, become one line."""
+    """Open a SQLAlchemy engine for the block. Database errors and a missing driver become a one-line error of the command."""
     try:
         from sqlalchemy import create_engine, make_url
         from sqlalchemy.exc import SQLAlchemyError
