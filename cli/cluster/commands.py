@@ -70,6 +70,7 @@ def status(bootstrap_servers: Servers, output: str) -> None:
 
 
 def _print(summary: Summary) -> None:
+    """Print the status of a cluster as text: its nodes, and the partitions that are under-replicated or have no leader."""
     controller = "none" if summary.controller is None else summary.controller
     say(f"cluster {summary.cluster_id}, controller {controller}, {counted(summary.topics, 'topic')}")
     print_rows(plain(summary.nodes), "table", columns=NODE_COLUMNS)
@@ -148,6 +149,7 @@ def events(since: str | None, topic: str | None, follow: bool, admin: Admin, out
 
 
 def _time_ms(text: str) -> int:
+    """Parse the age or time of --from into Unix milliseconds. Raises BadParameter."""
     from quorumlog.admin.records.positions import Ago, At, goal
 
     with contextlib.suppress(ValueError):

@@ -1,4 +1,4 @@
-"""`quorumlog cluster health`: one answer for people and scripts, with the reasons."""
+"""`quorumlog cluster health`: whether the cluster is healthy, with the reasons, for people and scripts."""
 
 import contextlib
 import time
@@ -49,6 +49,7 @@ def health(wait_s: float | None, watch: bool, nodes_min: int | None, bootstrap_s
 
 
 def _watch(admin: Admin, nodes_min: int, output: str) -> None:
+    """Check the health every CHECK_S seconds until interrupted, and print it with the time whenever it changes."""
     last = None
     while True:
         found, now = check_health(admin, nodes_min), time.strftime("%Y-%m-%dT%H:%M:%S%z")
@@ -62,7 +63,7 @@ def _watch(admin: Admin, nodes_min: int, output: str) -> None:
 
 
 def _lines(found: Health) -> list[str]:
-    """The verdict, then a line for each reason, each warning, each move and each mirror."""
+    """Return the health as lines of text: the verdict, then each reason, warning, move and mirror."""
     verdict = (
         f"healthy: {counted(len(found.nodes), 'node')}, {counted(found.partitions or 0, 'partition')}, all in sync"
         if found.healthy

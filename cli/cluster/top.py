@@ -62,7 +62,10 @@ def top(interval_s: float, once: bool, admin: Admin, output: str) -> None:
 
 
 def measurements(admin: Admin, interval_s: float) -> Iterator["Rates | AdminError"]:
-    """The result of each interval, or why it has none. Only the first snapshot raises AdminError."""
+    """Yield the traffic rates of each interval endlessly, or the AdminError that prevented a measurement.
+
+    Only a failure of the first snapshot is raised.
+    """
     from quorumlog.admin.diagnosis.rates import rates, take_snapshot
 
     before = take_snapshot(admin)
@@ -78,7 +81,7 @@ def measurements(admin: Admin, interval_s: float) -> Iterator["Rates | AdminErro
 
 
 def _picture(report: "Rates") -> "RenderableType":
-    """A line for the whole, and tables for nodes, partitions and groups."""
+    """Render the rates as a line with the total, followed by tables of nodes, partitions and groups."""
     from rich.console import Group
 
     groups = [plain(one) | {"caught_up_in": age(one.caught_up_in_s)} for one in report.groups[:SHOWN_MAX]]

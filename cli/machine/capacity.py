@@ -30,16 +30,16 @@ from quorumlog.cli.output import output_option, print_rows
 
 @dataclass(frozen=True, slots=True)
 class Need:
-    """One line of the answer."""
+    """One resource that a load needs, such as nodes or memory: a row in the output of `quorumlog capacity`."""
 
-    what: str
-    amount: float
-    text: str
-    because: str
+    what: str  # the name of the resource
+    amount: float  # for JSON and YAML
+    text: str  # the amount with its unit, for the table
+    because: str  # a short explanation
 
 
 def needs(load: Load) -> list[Need]:
-    """Of the whole cluster, and of each machine."""
+    """Compute the resources that a load needs, for the whole cluster and for each machine."""
     cores = processor_ms(load) / 1000
     nodes = node_count(load, cores)
     disk = stored_bytes(load)
@@ -67,6 +67,7 @@ def needs(load: Load) -> list[Need]:
 
 
 def _needs_of_store(load: Load) -> list[Need]:
+    """Compute the object store's size and the PUT requests per day that a load needs with tiered storage."""
     remote, puts = load.bytes_per_s * load.retention_s, round(uploads_per_s(load) * PUTS_PER_UPLOAD * 86_400)
     return [
         Need("object store", remote, size_text(remote), "each record once"),
@@ -75,7 +76,7 @@ def _needs_of_store(load: Load) -> list[Need]:
 
 
 def duration(text: str) -> int:
-    """Seconds, for `type=`: 12h, 7d."""
+    """Parse a command-line duration such as 12h or 7d into whole seconds, of which there must be at least one."""
     if not (seconds := parsed(duration_ms)(text) // 1000):
         raise click.BadParameter(f"{text!r} is no duration such as 90m, 12h or 7d")
     return seconds

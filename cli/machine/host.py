@@ -92,7 +92,7 @@ def host(context: click.Context, config_file: Path, check: bool, output: str) ->
 
 
 def serve(file: HostFile, nodes: Sequence[HostedNode], cores: Sequence[frozenset[int]] | None) -> bool:
-    """Run until a signal arrives. Returns whether all nodes have stopped cleanly."""
+    """Run and supervise the machine's nodes until SIGTERM or Ctrl-C, and return whether all of them stopped cleanly."""
 
     def check() -> None:
         signals.check()
@@ -118,7 +118,10 @@ def serve(file: HostFile, nodes: Sequence[HostedNode], cores: Sequence[frozenset
 
 
 def pinned_cores(file: HostFile, nodes: Sequence[HostedNode]) -> Sequence[frozenset[int]] | None:
-    """A host with a number starts its nodes also if it has lost cores."""
+    """Return the set of CPU cores to which each node is pinned, or None if the nodes are not pinned.
+
+    A numbered host with fewer cores than nodes starts them unpinned, so that it also starts after it has lost cores.
+    """
     if not file.pin_cores:
         return None
     cores = usable_cores()
@@ -129,11 +132,13 @@ def pinned_cores(file: HostFile, nodes: Sequence[HostedNode]) -> Sequence[frozen
 
 
 def check_number(file: HostFile, nodes: Sequence[HostedNode]) -> None:
+    """Raise an error if another machine already uses this host's number. A host without a number is not checked."""
     if number := file.number:
         check_number_is_free(number, Path(nodes[0].settings["data_dir"]))
 
 
 def summary(file: HostFile, nodes: Sequence[HostedNode], resources: Resources) -> str:
+    """Describe in one line the host's number, its count of nodes, and its cores and memory."""
     machine = f"{counted(resources.cores, 'core')} and {size_text(resources.memory_bytes)} of memory"
     wanted = wanted_count(file, resources)
     excess = f"; {len(nodes) - wanted} more than a new machine would get, to keep all data" if len(nodes) > wanted else ""
@@ -141,7 +146,7 @@ def summary(file: HostFile, nodes: Sequence[HostedNode], resources: Resources) -
 
 
 def plan_data(file: HostFile, nodes: Sequence[HostedNode], resources: Resources) -> dict[str, object]:
-    """The plan for programs. It omits the other settings, which can be secrets."""
+    """Return the planned nodes and their addresses as data for JSON or YAML. Other settings are omitted: they can be secrets."""
     shown = {"kafka": "kafka_advertised", "peer": "peer_advertised", "http": "http_listen", "data_dir": "data_dir"}
     return {
         "host": file.host,
@@ -163,19 +168,19 @@ def readiness_url(file: HostFile) -> str:
 
 
 def say(line: str) -> None:
-    """To the same place as the log lines of the nodes."""
+    """Print a line on stderr, where the log lines of the nodes also go."""
     click.echo(line, err=True)
 
 
 def write_settings(file: HostFile, nodes: Sequence[HostedNode]) -> None:
-    """The configuration file of each node, for `quorumlog node` and for people."""
+    """Write the configuration file of each node, which `quorumlog node` reads and people can inspect."""
     Path(file.data_dir).mkdir(parents=True, exist_ok=True)
     for node in nodes:
         write_atomic(node.config_file, toml_text(node.settings), mode=0o600)  # a setting can be a secret
 
 
 def check_host_certificate(file: HostFile, nodes: Sequence[HostedNode]) -> None:
-    """Raises LocalClusterError if the certificate with the host's number is that of another machine."""
+    """Raise LocalClusterError if the certificate with this host's number belongs to another machine."""
     if file.number is None or host_name(file.number) not in certificate_names(file, nodes):
         return
     from quorumlog.local.certificates import CertificateError, check_host_names, check_host_pair
@@ -188,9 +193,10 @@ def check_host_certificate(file: HostFile, nodes: Sequence[HostedNode]) -> None:
 
 
 def prepare_certificates(file: HostFile, nodes: Sequence[HostedNode]) -> None:
-    """Sign what is missing in `certs_dir`. Raises LocalClusterError if the CA is not there.
+    """Create the certificates of this machine that are missing in `certs_dir`.
 
-    A CA is created only for a cluster that is on this machine alone: the nodes of others would not trust it.
+    A CA is created only for a cluster that runs on this machine alone, because nodes on other machines would not trust it. Raises
+    LocalClusterError if a CA is needed and its key is missing.
     """
     directory = Path(file.certs_dir)
     missing = [name for name in certificate_names(file, nodes) if not (directory / f"{name}.pem").exists()]

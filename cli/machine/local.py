@@ -167,6 +167,7 @@ def _run_in_memory(
     tiered: bool,
     **options: Any,
 ) -> None:
+    """Run a cluster in this process, with its data in memory, until SIGTERM or Ctrl-C."""
     from quorumlog.local.memory.cluster import Cluster  # the code of a node: other commands need not load it
     from quorumlog.local.memory.objects import MemoryObjects
 
@@ -195,6 +196,7 @@ def _run_in_memory(
 
 
 def _run_processes(directory: Path, options: dict[str, Any], console_port: int | None, *, secure: bool, detach: bool) -> None:
+    """Start a cluster of node processes in `directory`. Unless `detach` is set, run it until SIGTERM or Ctrl-C."""
     with StopSignals() as signals:
         processes = LocalProcesses(directory, die_with_parent=not detach, on_wait=signals.check)
         secured, console = SecuredLocal(processes.directory), LocalConsole(processes)
@@ -211,7 +213,7 @@ def _run_processes(directory: Path, options: dict[str, Any], console_port: int |
             except StillCopying as error:
                 if detach:
                     raise
-                click.echo(str(error), err=True)  # without us the nodes would end
+                click.echo(str(error), err=True)  # keep running: the nodes would exit with this process
             if console_port is not None:
                 try:
                     url = console.start(console_port, die_with_parent=not detach, on_wait=signals.check)
@@ -233,12 +235,16 @@ def _run_processes(directory: Path, options: dict[str, Any], console_port: int |
 
 
 def _announce(processes: LocalProcesses, took_s: float) -> None:
+    """Print that the nodes are ready, with their bootstrap servers."""
     nodes = counted(len(processes.nodes), "node")
     click.echo(f"{nodes} ready in {took_s:.1f} s, bootstrap servers {processes.bootstrap_servers}")
 
 
 def _report_exited(processes: LocalProcesses) -> None:
-    """A node that was killed on purpose may be started again, so its end is reported and is no error."""
+    """Print a line for each node process that has exited since the last call.
+
+    An exit is not an error: the node may have been killed on purpose, and may be started again.
+    """
     for node_id, code in processes.take_exited():
         click.echo(f"node {node_id} {describe_exit(code)}, log in {processes.node(node_id).log_file}", err=True)
 

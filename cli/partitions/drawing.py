@@ -1,4 +1,4 @@
-"""The picture of `partitions hot` for people."""
+"""The tables and bar charts that `quorumlog partitions hot` prints."""
 
 import sys
 from collections.abc import Mapping, Sequence
@@ -15,6 +15,7 @@ PARTITIONS_SHOWN = 30  # the heaviest ones
 
 
 def draw(report: Mapping[str, Any], proposal: Sequence[str]) -> None:
+    """Print the report of `partitions hot`: bar charts of partitions, keys and fields, then the verdict and the proposal."""
     partitions = report["partitions"]
     click.echo(
         f"{report['topic']}: {counted(len(partitions), 'partition')}, {counted(report['records'], 'record')}, "
@@ -74,5 +75,6 @@ def _percent(share: float) -> str:
 
 
 def _short(text: str) -> str:
+    """Return a key or value as printable text of at most KEY_LENGTH_MAX characters."""
     shown = printable(text) or "(empty)"
     return shown if len(shown) <= KEY_LENGTH_MAX else f"{shown[: KEY_LENGTH_MAX - 3]}..."
