@@ -1,4 +1,4 @@
-"""`quorumlog schema check` and `lint`: gates for a CI. Their exit status is 1 if a schema must not be merged as it is."""
+"""`quorumlog schema check` and `lint`: checks for CI. Their exit status is 1 if a schema must not be merged as it is."""
 
 from collections.abc import Sequence
 from pathlib import Path
@@ -64,7 +64,10 @@ def check(
 
 
 def check_with_registry(registry: "Registry", found: Directory, level: str | None = None) -> "list[Outcome]":
-    """By the levels of the registry, unless there are others in `schemas.yaml`, or one for all."""
+    """Check a directory's schemas for compatibility with those in the registry, and return an outcome for each.
+
+    `level` applies to all subjects. Without it, the levels in `schemas.yaml` apply, and otherwise those of the registry.
+    """
     from quorumlog.admin.schemas.checking import check as check_all
     from quorumlog.admin.schemas.checking import with_levels
     from quorumlog.admin.schemas.earlier import of_registry, opinion_of
@@ -76,6 +79,7 @@ def check_with_registry(registry: "Registry", found: Directory, level: str | Non
 
 
 def _check_with_git(directory: Path, revision: str, found: Directory, level: str | None) -> "list[Outcome]":
+    """Check a directory's schemas for compatibility with the same directory at a git revision."""
     from quorumlog.admin.schemas.checking import check as check_all
     from quorumlog.admin.schemas.checking import of_directory, with_levels
     from quorumlog.admin.schemas.revision import files_at
@@ -108,7 +112,7 @@ def lint(directory: Path, ignored: Sequence[str], strict: bool, output: str) -> 
 
 
 def files_of(directory: Path) -> Files:
-    """Names those that are skipped on the standard error."""
+    """Return the schema files in a directory, and name the skipped files and folders on stderr."""
     skipped = list[str]()
     files = files_in(directory, skipped.append)
     for path in skipped:
@@ -120,7 +124,7 @@ def files_of(directory: Path) -> Files:
 
 
 def read(directory: Path, files: Files) -> Directory:
-    """Raises ClickException if there are no schemas."""
+    """Parse the files of a directory into its schemas and their settings. Raises ClickException if there are no schemas."""
     found = read_directory(files)
     if not found.schemas and not found.mapping["subjects"]:
         raise click.ClickException(f"there are no schemas in {directory}: files that end with .avsc, .proto or .json")
@@ -128,7 +132,7 @@ def read(directory: Path, files: Files) -> Directory:
 
 
 def finish(outcomes: "Sequence[Outcome]", directory: Path, output: str, *, strict: bool = False) -> None:
-    """Print the report, and fail if it says so."""
+    """Print the report and the summary, and exit with status 1 if a schema failed or, with `strict`, has a warning."""
     from quorumlog.cli.schema.reports import is_bad, report, summary
 
     if text := report(outcomes, directory, output):

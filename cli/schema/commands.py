@@ -55,7 +55,7 @@ def list_subjects(prefix: str, deleted: bool, registry: Registry, output: str) -
 
 
 def _row(registry: Registry, subject: str, *, with_deleted: bool) -> dict[str, Any] | None:
-    """None if the subject was deleted since it was listed."""
+    """Return a subject's row for `schema list`, or None if the subject was deleted since it was listed."""
     living = registry.versions(subject)
     every = registry.versions(subject, with_deleted=True) if with_deleted else living
     if not every:

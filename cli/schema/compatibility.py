@@ -1,4 +1,4 @@
-"""`quorumlog schema compatibility`: what a new version must be able to do, and whether a schema can do it."""
+"""`quorumlog schema compatibility`: show and change compatibility levels, and test a schema against a subject."""
 
 from collections.abc import Sequence
 from typing import Any

@@ -61,13 +61,14 @@ def diff(subject: str, versions: tuple[int, ...], file: Any, registry: Registry,
 
 
 def _chosen(versions: tuple[int, ...], known: list[int], *, with_file: bool) -> tuple[int, int]:
-    """The numbers of the old and the new version."""
+    """Return the numbers of the old and the new version to compare. Those that the user omitted default to the latest ones."""
     if len(versions) == 2:
         return versions[0], versions[1]
     return versions[0] if versions else known[-1 if with_file else -2], known[-1]
 
 
 def _print(lines: list[str]) -> None:
+    """Print the lines of a unified diff in colour."""
     from rich.console import Console
     from rich.text import Text
 

@@ -24,7 +24,10 @@ SARIF_SCHEMA = "https://docs.oasis-open.org/sarif/sarif/v2.1.0/errata01/os/schem
 
 
 def report(outcomes: Sequence[Outcome], directory: Path, output: str) -> str:
-    """`directory` is the one of the files, as the user named it."""
+    """Format the outcomes of a schema check as text, JSON, SARIF or JUnit XML, as `output` selects.
+
+    File paths begin with `directory`, as the user wrote it.
+    """
     match output:
         case "json":
             return json_text([_fields(one, directory) for one in outcomes], indent=2)
@@ -36,13 +39,14 @@ def report(outcomes: Sequence[Outcome], directory: Path, output: str) -> str:
 
 
 def summary(outcomes: Sequence[Outcome]) -> str:
-    """3 schemas: 1 new, 1 unchanged, 1 incompatible"""
+    """Count the outcomes by status in one line, such as "3 schemas: 1 incompatible, 1 new, 1 unchanged"."""
     counts = Counter(one.status for one in outcomes)
     parts = ", ".join(f"{count} {status}" for status, count in sorted(counts.items()))
     return f"{counted(len(outcomes), 'schema')}{f': {parts}' if parts else ''}"
 
 
 def is_bad(outcome: Outcome) -> bool:
+    """Return whether a schema's outcome fails the check."""
     return outcome.status in BAD
 
 

@@ -1,4 +1,4 @@
-"""What the commands for one subject have in common."""
+"""Arguments and options that the `schema` commands for one subject share."""
 
 from collections.abc import Callable
 from typing import Any, TypeVar
@@ -13,7 +13,7 @@ Command = TypeVar("Command", bound=Callable[..., Any])
 
 
 class Subject(click.types.StringParamType):
-    """The shell completes it from the registry, if one answers quickly."""
+    """A click parameter type for a subject's name, which the shell completes from the registry if that responds quickly."""
 
     def shell_complete(self, ctx: click.Context, param: click.Parameter, incomplete: str) -> list[CompletionItem]:
         from quorumlog.cli.registry import registry_of
@@ -34,12 +34,14 @@ def subject_argument(*, required: bool = True) -> Callable[[Command], Command]:
 
 
 def _version(text: str) -> str:
+    """Validate the argument of --version: a number from 1, or `latest`."""
     if text != "latest" and not (text.isdecimal() and int(text)):
         raise click.BadParameter(f"{text!r} is no version: a number from 1, or latest")
     return text
 
 
 def _reference(text: str) -> dict[str, Any]:
+    """Parse NAME=SUBJECT:VERSION into a schema reference, as the registry's API takes it."""
     name, _, place = text.rpartition("=")
     subject, _, version = place.rpartition(":")
     if not name or not subject or not version.isdecimal():

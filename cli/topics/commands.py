@@ -137,7 +137,7 @@ def _partition_rows(topic: Topic) -> list[Row]:
 
 
 def _add_logs(rows: list[Row], admin: Admin, topic: Topic) -> None:
-    """What is not known is None."""
+    """Add each partition's log start offset, log end offset and sizes to its row. Unknown values are None."""
     logs, _ = partly(lambda: admin.topics.watermarks(topic.leaders()))
     sizes = _if_permitted("sizes", lambda: admin.logs.sizes(topic.places())) or {}
     for row, place in zip(rows, topic.places(), strict=True):
@@ -146,6 +146,7 @@ def _add_logs(rows: list[Row], admin: Admin, topic: Topic) -> None:
 
 
 def _add_compactions(rows: list[Row], admin: Admin, name: str) -> None:
+    """Add the compaction state of each partition's replicas to its row. The table's columns show the leader's."""
     for row in rows:
         row.update(dirty=None, compacted=None, compactions=[])
     for one in admin.logs.compactions(name):
@@ -156,7 +157,7 @@ def _add_compactions(rows: list[Row], admin: Admin, name: str) -> None:
 
 
 def _add_tiers(rows: list[Row], admin: Admin, name: str) -> bool:
-    """False if no leader reports them, as in Apache Kafka."""
+    """Add each partition's tiered storage state to its row. Return False if no leader reports one, as in Apache Kafka."""
     from quorumlog.admin.json_values import plain
     from quorumlog.admin.tiers import lag_text, read_tiers
 
@@ -170,6 +171,7 @@ def _add_tiers(rows: list[Row], admin: Admin, name: str) -> bool:
 
 
 def _if_permitted(what: str, request: Callable[[], Result]) -> Result | None:
+    """Return the result of `request`. If the user lacks the permission, print that `what` is not shown, and return None."""
     try:
         return request()
     except AdminError as error:

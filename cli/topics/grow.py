@@ -1,4 +1,4 @@
-"""`quorumlog topics grow`: more partitions, also without a break in the order of a key."""
+"""`quorumlog topics grow`: add partitions to a topic, optionally keeping the order of each key."""
 
 import time
 from collections.abc import Sequence
@@ -79,6 +79,7 @@ def grow(
 
 
 def _grow(admin: Admin, name: str, count: int, *, dry_run: bool, yes: bool, output: str) -> None:
+    """Preview, confirm and add partitions to a topic, without keeping the order of keys."""
     from quorumlog.admin.diagnosis.consequences import of_cancellations, of_more_partitions
 
     before = len(admin.topics.describe(name).partitions)
@@ -93,6 +94,7 @@ def _grow(admin: Admin, name: str, count: int, *, dry_run: bool, yes: bool, outp
 def _grow_in_order(
     admin: Admin, name: str, count: int, wait_s: float, *, any_partitioner: bool, dry_run: bool, yes: bool, output: str
 ) -> None:
+    """Preview, confirm and add partitions while keeping each key's order: begin the growth, wait for producers, and finish it."""
     from quorumlog.admin.growth import begin_growth, finish_growth, plan_growth
 
     plan = plan_growth(admin, name, count, any_partitioner=any_partitioner)
@@ -121,6 +123,7 @@ def _preview(plan: "Plan", wait_s: float) -> list[str]:
 
 
 def _groups(groups: "Sequence[Waiting]") -> list[str]:
+    """Return a sentence for each consumer group that must read earlier records before it gets the new partitions."""
     return [
         f"Group {one.group} waits for the partitions {some_of(one.partitions)}, "
         f"with {counted(one.records, 'record')} to read before." + " It has no members." * (one.members == 0)
@@ -129,7 +132,10 @@ def _groups(groups: "Sequence[Waiting]") -> list[str]:
 
 
 def _is_confirmed(preview: Sequence[str], *, dry_run: bool, yes: bool, output: str) -> bool:
-    """Raises Abort."""
+    """Print the preview, ask for confirmation, and return whether to add the partitions.
+
+    A dry run returns False. Raises Abort if the user declines.
+    """
     for line in preview:
         (say if output == "table" else notify)(line)
     if not dry_run:
@@ -138,6 +144,7 @@ def _is_confirmed(preview: Sequence[str], *, dry_run: bool, yes: bool, output: s
 
 
 def _conclude(result: dict[str, object], *, is_done: bool, output: str) -> None:
+    """Print the result of a growth, or that nothing was changed."""
     print_result(
         output,
         result | {"is_done": is_done},
@@ -146,6 +153,7 @@ def _conclude(result: dict[str, object], *, is_done: bool, output: str) -> None:
 
 
 def _wait_for_producers(wait_s: float) -> None:
+    """Sleep for `wait_s` with a progress bar, so that producers can discover the new partitions."""
     seconds, rest_s = divmod(wait_s, 1)
     time.sleep(rest_s)
     with progress("waiting for producers", int(seconds)) as advance:
@@ -155,6 +163,10 @@ def _wait_for_producers(wait_s: float) -> None:
 
 
 def _check(admin: Admin, name: str, output: str) -> None:
+    """Print the records that broke their key's order since partitions were last added.
+
+    Raises AdminError if there are any, or if not all keys could be checked.
+    """
     from quorumlog.admin.growth import check_order
 
     order = check_order(admin, name, TERMINAL)

@@ -94,6 +94,7 @@ def _warn_of_shared_hosts(admin: Admin, nodes: Sequence[int]) -> None:
 
 
 def _cancel(admin: Admin, places: Sequence[TopicPartition], *, dry_run: bool, yes: bool) -> None:
+    """Cancel the reassignments of these partitions after confirmation. Raises AdminError if none is being moved."""
     if not (moving := admin.moves.cancel(places, validate_only=True)):
         raise AdminError(f"no partition of {places[0].topic} is being moved")
     if may(f"cancel the reassignment of {some_of(moving)}", dry_run=dry_run, yes=yes):
