@@ -20,7 +20,7 @@ KAFKAS_OPTIONS = {
 
 
 class Group(click.Group):
-    """A group that accepts `aliases`, the singular and the plural of its commands, and suggests a command for a typo."""
+    """A command group that accepts `aliases` and both the singular and plural of its commands, and suggests one after a typo."""
 
     def __init__(self, *args: Any, aliases: Mapping[str, str] | None = None, **others: Any) -> None:
         super().__init__(*args, **others)
@@ -28,7 +28,7 @@ class Group(click.Group):
 
     @property
     def unlisted(self) -> list[str]:
-        """The names that work, although the help does not show them."""
+        """The command names that work although the help does not show them: aliases and hidden commands."""
         return [*self.aliases, *(name for name, command in self.commands.items() if command.hidden)]
 
     def list_commands(self, ctx: click.Context) -> list[str]:
@@ -38,6 +38,7 @@ class Group(click.Group):
         return self.commands.get(self.main_spelling(ctx, cmd_name))
 
     def invoke(self, ctx: click.Context) -> Any:
+        """Run the subcommand. If the user gave an option of Kafka's scripts, name our equivalent in the error."""
         try:
             return super().invoke(ctx)
         except click.NoSuchOption as error:
@@ -46,7 +47,7 @@ class Group(click.Group):
             raise
 
     def main_spelling(self, ctx: click.Context, name: str) -> str:
-        """An unknown name is returned as it is."""
+        """Return the main name of the command that an alias, a singular or a plural refers to. An unknown name is unchanged."""
         known = {*self.list_commands(ctx), *self.unlisted}
         found = next((one for one in (name, f"{name}s", name.removesuffix("s")) if one in known), name)
         return self.aliases.get(found, found)
@@ -62,7 +63,7 @@ class Group(click.Group):
 
 
 class Option(click.Option):
-    """An option that also accepts `aliases`."""
+    """A click option that also accepts the spellings in `aliases`, which the help does not show."""
 
     def __init__(self, *args: Any, aliases: Sequence[str] = (), **others: Any) -> None:
         super().__init__(*args, **others)

@@ -10,7 +10,10 @@ from quorumlog.cli.progress import notify
 
 
 def may_alter(admin: Admin, resource: Resource, changes: Sequence[Change], *, dry_run: bool, yes: bool) -> bool:
-    """As `may`. Only a change of a topic that can delete or lose records needs a confirmation."""
+    """Return whether to apply changes of settings: not in a dry run, and on a terminal only after confirming risky ones.
+
+    Only a change of a topic that can delete or lose records needs a confirmation. Its consequences are printed first.
+    """
     warnings: list[str] = []
     if dry_run or will_ask(yes=yes):
         admin.configs.alter(resource, changes, validate_only=True)

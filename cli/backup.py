@@ -25,7 +25,7 @@ from quorumlog.host.object_urls import is_url
 
 
 class Directory(UserPath):
-    """A directory, or the URL of an object store."""
+    """A parameter type for the location of a backup: a directory, or the URL of an object store, which it opens."""
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Any:
         if isinstance(value, str) and is_url(value) and ctx is not None:
@@ -139,14 +139,14 @@ def verify(directory: Place, output: str) -> None:
 
 
 class PointInTime(NamedTuple):
-    """As it was written, and in Unix milliseconds."""
+    """A time from the command line, both as the user wrote it and in Unix milliseconds."""
 
     text: str
     ms: int
 
 
 def point_in_time(text: str) -> PointInTime:
-    """For `type=`: 2h (ago), 2025-01-31T12:00Z."""
+    """Parse a command-line argument that is an age (2h) or a time (2025-01-31T12:00Z)."""
     if isinstance(found := goal(text), At | Ago):
         return PointInTime(text, found.timestamp_ms)
     raise click.BadParameter(f"{text!r} is neither an age such as 2h nor a time such as 2025-01-31T12:00Z")
@@ -219,6 +219,7 @@ def restore(
 
 
 def _conclude(problems: Sequence[str], left_out: LeftOut, *, allow_loss: bool) -> None:
+    """Fail the command if there were problems, or if records were left out and `allow_loss` is not set."""
     if not allow_loss and (topics := [topic for topic, some in left_out.items() if any(one.is_loss for one in some)]):
         problems = [*problems, f"the backup lacks records of {some_of(topics)}, as described above; --allow-loss accepts that"]
     if problems:
@@ -226,9 +227,13 @@ def _conclude(problems: Sequence[str], left_out: LeftOut, *, allow_loss: bool) -
 
 
 def _with_left_out(rows: Sequence[dict[str, Any]], left_out: LeftOut) -> list[dict[str, Any]]:
-    """The output is a list of topics, so each one also has what concerns the whole cluster."""
+    """Add to each topic's row the field `left_out`, with the omissions of that topic and those of the whole cluster.
+
+    The output is a list of topics, so it has no other field for the omissions of the cluster.
+    """
     return [row | {"left_out": [*map(asdict, (*left_out[row["topic"]], *left_out[CLUSTER]))]} for row in rows]
 
 
 def _with_size(row: dict[str, Any]) -> dict[str, Any]:
+    """Return the row with a field `size` that shows its `bytes` in readable units."""
     return row | {"size": size_text(row["bytes"])}

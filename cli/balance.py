@@ -139,6 +139,7 @@ def stop(dry_run: bool, yes: bool, admin: Admin) -> None:
 
 
 def _activity(state: Plan) -> str:
+    """Describe in one line what the balancer is doing: waiting, moving replicas, or idle."""
     moving = ", ".join(state.moving)
     if state.waits_for:
         return f"waiting: {state.waits_for}" + (f"; moves in progress: {moving}" if moving else "")
@@ -152,6 +153,7 @@ def _activity(state: Plan) -> str:
 
 
 def _print_nodes(before: Sequence[Load], after: Sequence[Load]) -> None:
+    """Print a table of each node's load, with "old -> new" where a value differs."""
     rows = [
         {
             "node": old.node_id,
@@ -166,6 +168,7 @@ def _print_nodes(before: Sequence[Load], after: Sequence[Load]) -> None:
 
 
 def _change(old: str, new: str) -> str:
+    """Return "old -> new", or only the value if both are equal."""
     return old if old == new else f"{old} -> {new}"
 
 

@@ -1,4 +1,4 @@
-"""`quorumlog check`: judge a history of operations on any Kafka-compatible cluster."""
+"""`quorumlog check`: check a history of operations on any Kafka-compatible cluster for anomalies."""
 
 import json
 from collections import Counter
@@ -21,7 +21,7 @@ ANOMALIES_STATUS = 1
 
 
 class BadInput(click.ClickException):
-    """The history cannot be read, or the report cannot be written: one line on stderr, exit status 2."""
+    """The error for a history that cannot be read or a report that cannot be written: one line on stderr, exit status 2."""
 
     exit_code = 2
 
@@ -59,6 +59,7 @@ def check(context: click.Context, history: Path, report: Path | None, limit: int
 
 
 def _draw(path: Path, operations: Sequence[Operation], verdict: Verdict, title: str) -> None:
+    """Write a plot of the history and its anomalies to `path`. Raises BadInput if that fails."""
     from quorumlog.checker.report import ReportError, write_report
 
     try:
@@ -88,6 +89,7 @@ def _anomaly_fields(operations: Sequence[Operation], anomaly: Anomaly) -> dict[s
 
 
 def _print(operations: Sequence[Operation], verdict: Verdict, limit: int) -> None:
+    """Print the verdict as text: up to `limit` anomalies of each kind, the allowed ones, the notes and a summary."""
     counts = Counter(anomaly.kind for anomaly in verdict.anomalies)
     for kind, count in counts.items():
         click.echo(f"{kind}: {count} ({MEANINGS[kind]})")

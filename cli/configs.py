@@ -83,7 +83,7 @@ def alter(
     resource = _chosen(kind, name, is_for_all=is_for_all)
     if not settings and not deleted:
         raise click.UsageError("give --set KEY=VALUE or --delete KEY")
-    if resource.kind is Kind.TOPIC:  # a group may get settings before its first member comes
+    if resource.kind is Kind.TOPIC:  # a group may get settings before its first member joins
         admin.topics.describe(resource.name)
     if not may_alter(admin, resource, changes := changes_of(settings, deleted), dry_run=dry_run, yes=yes):
         return
@@ -94,7 +94,7 @@ def alter(
 
 
 def _chosen(kind: str, name: str | None, *, is_for_all: bool) -> Resource:
-    """Raises UsageError."""
+    """Return the topic, broker or group that the arguments KIND, NAME and --all-brokers select. Raises UsageError."""
     if is_for_all and (kind != "broker" or name is not None):
         raise click.UsageError("--all-brokers goes with `broker`, and without a NAME")
     if is_for_all:
@@ -107,7 +107,10 @@ def _chosen(kind: str, name: str | None, *, is_for_all: bool) -> Resource:
 
 
 def _warn_of_unknown(admin: Admin, resource: Resource, names: list[str]) -> None:
-    """Brokers keep any name, as in Kafka, where plug-ins may know it. They show what they do not know as sensitive."""
+    """Warn about each of `names` that is not a setting that the broker knows.
+
+    Brokers store any name, as in Kafka, where a plug-in may use it. They report unknown settings as sensitive.
+    """
     if resource == ALL_BROKERS:
         resource = Resource.broker(min(admin.metadata(()).brokers))  # any broker knows all names
     found, _ = partly(lambda: admin.configs.describe_all([resource]))

@@ -118,6 +118,7 @@ def consume(
 
 
 def _after_gap(admin: Admin, gap: Gap) -> int:
+    """Warn that records were deleted before they were read, and return the offset at which to continue."""
     start = offset_after(admin, gap)
     notify(f"warning: the offsets {gap.offset} to {start - 1} of {gap.partition} were deleted before they were read")
     return start
@@ -126,7 +127,10 @@ def _after_gap(admin: Admin, gap: Gap) -> int:
 def _show_all(
     messages: Iterable[Message], show: Callable[[Message], bool], count_max: int | None, done: Callable[[Message], None]
 ) -> int:
-    """A record is done when it is printed, or when a filter has left it out."""
+    """Pass messages to `show` until `count_max` were printed, and return the number printed.
+
+    `done` is called for each message, whether it was printed or a filter excluded it.
+    """
     count = 0
     for message in messages:
         count += show(message)

@@ -1,4 +1,4 @@
-"""`quorumlog copy`: the records of a topic into another one, in the same cluster or in another one."""
+"""`quorumlog copy`: copy the records of a topic to another topic, in the same or another cluster."""
 
 from dataclasses import replace
 
@@ -51,7 +51,7 @@ def copy(
 
 
 def _servers_of_target(source: Servers, to_addresses: str | None, to_config: str | None) -> Servers:
-    """The same cluster unless an option names another one."""
+    """Return the connection settings of the target cluster: those of `source`, unless the --to-... options override them."""
     if to_config is None:
         return source if to_addresses is None else source.at([to_addresses])
     return choose(

@@ -1,4 +1,4 @@
-"""`quorumlog delays`: the delayed records that wait."""
+"""`quorumlog delays`: count, list and cancel delayed records that are not yet due."""
 
 from collections.abc import Sequence
 from datetime import UTC, datetime
@@ -96,6 +96,7 @@ def _rows(records: Sequence[DelayedRecord]) -> list[dict[str, Any]]:
 
 
 def _time(ms: int | None) -> str | None:
+    """Format Unix milliseconds as an ISO 8601 time in UTC. None stays None."""
     return (
         None if ms is None else datetime.fromtimestamp(ms / 1000, UTC).isoformat(timespec="milliseconds").replace("+00:00", "Z")
     )

@@ -37,14 +37,14 @@ DEFAULT_RECORDS = 60_000
 STREAM_S = 20.0  # how long the orders take when nothing slows them down
 WATCHED_STREAM_S = 45.0  # the same with a console
 CONSOLE_PORT_OFFSET = 99  # inside the block of ports that is reserved
-KILL_AT = 0.35  # of the orders
-RETURN_AT = 0.65
+KILL_AT = 0.35  # the share of the orders after which a node is killed
+RETURN_AT = 0.65  # the share after which it is restarted
 STEP_TIMEOUT_S = 90.0
 CHECK_S = 0.1
 
 
 class DemoError(Exception):
-    """A step of the demo did not happen in time."""
+    """The error for a step of the demo that did not happen in time."""
 
 
 @click.command()
@@ -87,7 +87,7 @@ def demo(events: Path | None, records: int | None, console: bool) -> None:
 
 
 class Story:
-    """One run, which prints each step."""
+    """One run of the demo: it starts a cluster, streams orders, kills and restarts a node, and prints each step."""
 
     def __init__(
         self, directory: Path, events: Path | None, total: int, signals: StopSignals, *, is_watched: bool = False
@@ -105,7 +105,7 @@ class Story:
         self._shown = 0  # acknowledged orders in the bar
 
     def run(self) -> bool:
-        """Run all steps. True if no guarantee was violated. No process is left running."""
+        """Run all steps of the demo, and return whether no guarantee was violated. No process is left running."""
         try:
             self._start_cluster()
             if self._is_watched:
@@ -126,7 +126,7 @@ class Story:
             self._closing.close()
             self._ports.release()
 
-    # The chapters
+    # Steps
 
     def _start_cluster(self) -> None:
         began_s = time.monotonic()
@@ -162,6 +162,7 @@ class Story:
         return stream
 
     def _lose_the_busiest_node(self, stream: OrderStream) -> int:
+        """Kill the node that leads the most partitions, wait until they accept orders again, and return its id."""
         self._wait(stream, lambda: stream.sent >= KILL_AT * self._total, "orders to flow")
         led = {one.number: one.leader for one in self._partitions() if one.leader is not None}
         victim = Counter(led.values()).most_common(1)[0][0]
@@ -176,6 +177,7 @@ class Story:
         return victim
 
     def _bring_back(self, victim: int, stream: OrderStream) -> None:
+        """Restart the killed node once enough orders were sent, and wait until it is in sync."""
         self._wait(stream, lambda: stream.sent >= RETURN_AT * self._total, "more orders")
         began_s = time.monotonic()
         self._nodes.start(victim)
@@ -192,6 +194,7 @@ class Story:
         self._show_leaders()
 
     def _judge(self, stream: OrderStream) -> bool:
+        """Read the topic back, print the verdict, and return whether every order was acknowledged and stored correctly."""
         self._say("reading everything back")
         verdict = read_back(self._bootstrap, TOPIC, stream.ledger, self._signals.check)
         unanswered = stream.sent - stream.acknowledged
@@ -210,7 +213,10 @@ class Story:
         return all(len(one.in_sync) == NODE_COUNT for one in self._partitions())
 
     def _wait(self, stream: OrderStream, is_done: Callable[[], bool], what: str, *, must_run: bool = True) -> None:
-        """Check repeatedly. Raises DemoError after STEP_TIMEOUT_S, or if the stream ended although it `must_run`."""
+        """Poll until `is_done` returns True, and update the progress bar meanwhile.
+
+        Raises DemoError after STEP_TIMEOUT_S, or if the stream ends although `must_run` is set.
+        """
         deadline = time.monotonic() + STEP_TIMEOUT_S
         while not is_done():
             self._signals.check()
@@ -224,6 +230,7 @@ class Story:
             time.sleep(CHECK_S)
 
     def _await_person(self, text: str) -> None:
+        """Print `text` and wait for Enter, but only if the demo runs with --console on a terminal."""
         if not (self._is_watched and sys.stdin.isatty()):
             return
         self._say(text)
@@ -232,6 +239,7 @@ class Story:
         sys.stdin.readline()
 
     def _say(self, text: str) -> None:
+        """Print a line of rich markup after the seconds since the demo began."""
         self._console.print(f"[dim]{time.monotonic() - self._began_s:5.1f} s[/]  {text}", soft_wrap=True)
 
     def _show_leaders(self) -> None:
@@ -257,6 +265,6 @@ def _node_name(node_id: int | None) -> str:
 
 
 def _listed(numbers: Sequence[int]) -> str:
-    """1, 2 and 3."""
+    """Join numbers as in a sentence: "1, 2 and 3"."""
     *others, last = [str(number) for number in numbers]
     return f"{', '.join(others)} and {last}" if others else last

@@ -13,9 +13,9 @@ NODE_COUNT = 3
 
 
 class ProcessNodes:
-    """Started at once, and ended by `closing`."""
+    """The demo's cluster as separate node processes. The constructor starts them, and the exit stack `closing` kills them."""
 
-    killing = "kill -9"
+    killing = "kill -9"  # how the demo's output names a kill
 
     def __init__(self, directory: Path, base_port: int, closing: ExitStack, check: Callable[[], None], timeout_s: float) -> None:
         self._closing, self._check, self._timeout_s = closing, check, timeout_s
@@ -31,16 +31,19 @@ class ProcessNodes:
         self._processes.start(node_id, timeout_s=self._timeout_s)
 
     def start_console(self, port: int) -> str:
-        """Returns its URL."""
+        """Start the web console as a process, and return its URL."""
         console = LocalConsole(self._processes)
         self._closing.callback(console.stop)
         return console.start(port, die_with_parent=True, on_wait=self._check)
 
 
 class MemoryNodes:
-    """Started at once, and ended by `closing`, which also writes their logs into the directory."""
+    """The demo's cluster as nodes in memory, inside this process.
 
-    killing = "crash of"
+    The constructor starts them. The exit stack `closing` writes their logs into the directory and stops them.
+    """
+
+    killing = "crash of"  # how the demo's output names a kill
 
     def __init__(self, directory: Path, base_port: int, closing: ExitStack) -> None:
         from quorumlog.local.memory.cluster import Cluster  # the code of a node: a demo on processes need not load it
@@ -52,7 +55,7 @@ class MemoryNodes:
         self.kill, self.start = self._cluster.kill, self._cluster.start
 
     def start_console(self, port: int) -> str:
-        """Returns its URL."""
+        """Start the web console in this process, and return its URL."""
         from quorumlog.web.console import Console, Settings
 
         return self._closing.enter_context(Console(Settings(Servers(self.bootstrap_servers), port=port))).url

@@ -1,4 +1,4 @@
-"""Names what depends on a removal, before a command asks for its confirmation."""
+"""Warnings about what depends on something that a command removes, printed before the command asks for confirmation."""
 
 from typing import Any
 
@@ -7,7 +7,10 @@ from quorumlog.cli.progress import notify
 
 
 def warn_of_dependents(admin: Admin, **removed: Any) -> bool:
-    """Takes the fields of `Removal`, writes to stderr, and returns whether there was anything to say."""
+    """Print a warning on stderr for everything that depends on what is being removed, and return whether it printed any.
+
+    Kinds of dependents that could not be checked are printed and count, too. `removed` takes the fields of `Removal`.
+    """
     # The other commands of a group start faster without these.
     from quorumlog.admin.dependents.removal import Removal
     from quorumlog.admin.dependents.search import dependents_of

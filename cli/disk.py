@@ -48,12 +48,14 @@ def usage(admin: Admin, output: str) -> None:
 
 
 def _tiers(tiers: dict[str, Any] | None) -> dict[str, str]:
+    """Return the table cells for a topic's remote size and upload lag, or dashes if it is not tiered."""
     if tiers is None:
         return dict.fromkeys(TIER_COLUMNS, "-")
     return {"remote": size_text(tiers["remote_bytes"]), "upload_lag": lag_text(tiers["lag_bytes"], tiers["lag_ms"])}
 
 
 def _readable(row: dict[str, Any]) -> dict[str, Any]:
+    """Return the row of a node or a topic with its sizes and durations in readable units."""
     shown = {name: size_text(row[name]) for name in ("size", "free", "logs", "per_day", "grows_to") if name in row}
     if "oldest_s" in row:
         return row | shown | {"oldest": age(row["oldest_s"])}

@@ -37,7 +37,7 @@ CAUSE_COLUMNS = ("topic", "letters", "cause", "first", "last", "example")
 LETTER_COLUMNS = ("letter", "time", "from", "key", "attempts", "cause")
 
 
-# Which letters a command is about: it receives `accepts` of the record, and `places`, `cause`, `group` and `ids` of the letter.
+# Options that select dead-letter records. The command receives `start`, `places`, `cause`, `group`, `ids` and `accepts`.
 letter_options = together(
     from_option,
     click.option(
@@ -94,6 +94,7 @@ def list_causes(topics: Sequence[str], start: Goal, bootstrap_servers: Servers, 
 
 
 def cause_rows(topic: str, letters: Iterable[Letter]) -> list[dict[str, Any]]:
+    """Count a topic's dead-letter records by cause, and return a row of output for each cause."""
     return [
         {
             "topic": topic,
@@ -165,7 +166,7 @@ def replay(topic: str, is_to_source: bool, dry_run: bool, bootstrap_servers: Ser
     """
     admin, target = admin_of(bootstrap_servers), to_source if is_to_source else to_group
     letters, router = _selected(admin, topic, **selection), Router(admin, target)
-    if selection["ids"]:  # a wrong one must not stop another replay
+    if selection["ids"]:  # check first: a mistyped id must not stop another replay that is running
         _all_named(admin, topic, selection)
     if dry_run:
         _preview(topic, router, letters, output)
@@ -176,12 +177,14 @@ def replay(topic: str, is_to_source: bool, dry_run: bool, bootstrap_servers: Ser
 
 
 def _conclude(router: Router, count: int = 0) -> None:
+    """Print the router's warning, if any, and let it raise an error for records that it could not route."""
     if router.warning:
         notify(router.warning)
     router.check(count)
 
 
 def _preview(topic: str, router: Router, letters: Iterable[Letter], output: str) -> None:
+    """Print how many dead-letter records a replay would send to each topic and group."""
     counts = router.preview(letters)
     targets, lines = [], []
     for (name, group), count in sorted(counts.items()):
@@ -214,7 +217,7 @@ def discard(topic: str, dry_run: bool, yes: bool, bootstrap_servers: Servers, ou
 
 
 def _all_named(admin: Admin, topic: str, selection: dict[str, Any]) -> list[Place]:
-    """The places of the selected letters. Raises NotFound if a --record or an --id matches none."""
+    """Return the partition and offset of each selected dead-letter record. Raises NotFound if a --record or --id matches none."""
     missing: list[str] = []
     places = [letter.place for letter in _selected(admin, topic, **selection, on_missing=missing.append)]
     if missing:
@@ -234,6 +237,10 @@ def _selected(
     on_missing: Callable[[str], None] = notify,
     warn: Callable[[str], None] | None = None,
 ) -> Generator[Letter, None, None]:
+    """Yield the dead-letter records of a topic that match all filters.
+
+    At the end, call `on_missing` with a message if some of `places` or `ids` matched no record.
+    """
     wanted, missing = wants(places, cause, group, ids), {*ids, *("{}:{}".format(*one) for one in places)}
     with closing(read_letters(admin, topic, start)) as letters:
         for letter in LetterGuard(admin, topic, warn).checked(one for one in letters if accepts(one.message) and wanted(one)):
@@ -256,6 +263,7 @@ def _row(letter: Letter) -> dict[str, Any]:
 
 
 def _print_full(letter: Letter) -> None:
+    """Print a dead-letter record with its headers, its value and its stack trace."""
     row, value = _row(letter), letter.message.value()
     row |= {"id": letter.causes[SHARE_ID]} if SHARE_ID in letter.causes else {}
     say(*(f"{name + ':':<10}{text}" for name, text in row.items()))
