@@ -74,7 +74,7 @@ def downgrade(level: int, unsafe: bool, dry_run: bool, yes: bool, admin: Admin) 
 
 
 def _change(admin: Admin, held: int, wanted: int, direction: Direction, *, dry_run: bool, yes: bool) -> None:
-    """Change the level if the controller agrees and the operator confirms."""
+    """Change the feature level if the controller accepts it and the operator confirms. A dry run only validates it."""
     admin.features.update(wanted, direction, validate_only=True)
     click.echo(f"{FEATURE}: from level {held} to level {wanted}", err=True)
     if dry_run:

@@ -82,7 +82,10 @@ def gateway(
 
 
 def _pusher(servers: Servers, allowed: tuple[str, ...], config: str | None) -> "Pusher":
-    """Its user is not that of any request: it may read the secrets of subscriptions."""
+    """Create the service that delivers push subscriptions to the `allowed` addresses.
+
+    It logs in as the user in the file `config`, not as the user of any request, because it reads the secrets of subscriptions.
+    """
     from quorumlog.web.gateway.push import AllowList, Pusher
 
     if not allowed:
@@ -95,7 +98,10 @@ def _pusher(servers: Servers, allowed: tuple[str, ...], config: str | None) -> "
 
 
 def _serve_metrics(pusher: "Pusher", address: str) -> None:
-    """Not on the gateway's port: its callers must not see the names of each other's subscriptions."""
+    """Serve the Prometheus metrics of push subscriptions at `address`.
+
+    They are not on the gateway's port, because its callers must not see the names of each other's subscriptions.
+    """
     from prometheus_client import start_http_server
 
     host, port = metrics_address(address)

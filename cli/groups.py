@@ -106,6 +106,7 @@ def describe(group: str, admin: Admin, output: str) -> None:
 
 
 def _share_rows(description: dict[str, Any]) -> list[dict[str, Any]]:
+    """Return a row for each partition of a share group, with the state of its deliveries where that is known."""
     known = {(one["topic"], one["partition"]): one for one in description["deliveries"]}
     rows = []
     for row in description["partitions"]:
@@ -279,5 +280,6 @@ def explain(group: str, admin: Admin, output: str) -> None:
 
 
 def _shown(member: dict[str, Any]) -> dict[str, Any]:
+    """Return a group member as a table row, with readable ages and the number of its partitions."""
     times = {"waiting": age(member["waiting_s"]), "last_commit": age(member["last_commit_s"])}
     return member | times | {"partitions": len(member["assigned"]), "lag": f"{member['lag']:,}"}

@@ -32,7 +32,10 @@ REJECTED_STATUS = 3
 
 
 def lake_options(command: Callable[..., None]) -> Callable[..., None]:
-    """DESTINATION and the options that say what it has. The command receives `open_lake`."""
+    """Add the argument DESTINATION and the options --format, --catalog and --namespace to a `lake` command.
+
+    The command receives them as `open_lake`, a function that opens the destination as a context manager.
+    """
 
     @click.argument("destination")
     @click.option(
@@ -71,6 +74,7 @@ def lake_options(command: Callable[..., None]) -> Callable[..., None]:
 
 @contextlib.contextmanager
 def _opened(destination: str, form: str | None, catalog: str | None, namespace: str, *, may_create: bool) -> Iterator["Lake"]:
+    """Open the destination for the block, as Parquet files or Iceberg tables. Without a format, a catalog means Iceberg."""
     from quorumlog.connect.lake.parquet import ParquetLake
     from quorumlog.connect.lake.store import Store
 

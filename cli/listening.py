@@ -19,6 +19,7 @@ FILE = UserPath(exists=True, dir_okay=False)
 
 
 def listening_options(port: int) -> Callable[[Command], Command]:
+    """Return a decorator that adds the options of an HTTP server (address, TLS, registry), with `port` as the default port."""
     return together(
         click.option(
             "--host",
@@ -53,7 +54,7 @@ def listening_options(port: int) -> Callable[[Command], Command]:
 
 
 def serve_until_stopped(name: str, settings: "Listening", url: str, *checks: Callable[[], None]) -> NoReturn:
-    """Say where the server is, and wait until one of the checks raises."""
+    """Print the server's URL, and then call the checks periodically until one of them raises an exception."""
     if settings.exposure:
         notify(f"warning: the {name} listens on {settings.host}, and {settings.exposure}")
     click.echo(f"the {name} of {settings.servers} is at {url}")

@@ -19,7 +19,7 @@ COMMAND = (sys.executable, "-P", "-m", "quorumlog.cli.main")
 
 
 class LocalConsole:
-    """The caller of `start` calls `stop` at the end, or leaves it running."""
+    """The web console of a local cluster, run as a separate process. It can be left running after the command has exited."""
 
     def __init__(self, processes: LocalProcesses) -> None:
         self._processes = processes
@@ -28,7 +28,10 @@ class LocalConsole:
         self._words = ("console", "--command-config", str(self._properties))
 
     def start(self, port: int, *, die_with_parent: bool, on_wait: Callable[[], None]) -> str:
-        """Its URL. Raises LocalClusterError."""
+        """Start the console process in place of any earlier one, wait until it listens, and return its URL.
+
+        Raises LocalClusterError if it does not start.
+        """
         self.stop()
         secured, url = SecuredLocal(self._processes.directory), f"http://{HOST}:{port}/"
         lines = secured.client_properties.read_text().splitlines() if secured.exists else []
@@ -50,6 +53,7 @@ class LocalConsole:
         return url
 
     def stop(self) -> None:
+        """Stop the console process, if one runs: with SIGTERM, and then with SIGKILL."""
         for number in (signal.SIGTERM, signal.SIGKILL):
             if (pid := find_process(self._words)) is not None:
                 send_signal(pid, number)

@@ -20,7 +20,7 @@ from quorumlog.host.support import why_no_node
 from quorumlog.host.terminal import is_closed_pipe, prepare_output
 
 NODE_MODULE = "quorumlog.node"
-NEW_OBJECTS_MAX = 50_000  # between two collections
+NEW_OBJECTS_MAX = 50_000  # between two garbage collections
 PASS_ON = {"ignore_unknown_options": True, "help_option_names": []}
 
 # Command -> (the module with a function of this name, what the list of commands says about it).
@@ -87,16 +87,16 @@ SECTIONS = {
 
 
 class LazyGroup(Group):
-    """A group that imports a command when it is called for, not to list it."""
+    """The top-level command group, which imports a command's module only when that command is used."""
 
     def invoke(self, ctx: click.Context) -> Any:
-        """Raises ClickException for an AdminError and at the end of --timeout, too."""
+        """Run the subcommand, and turn an AdminError or an expired --timeout into a ClickException with printable text."""
         try:
             return super().invoke(ctx)
         except TimeIsUp as error:
             raise click.ClickException(str(error)) from None
         except click.ClickException as error:
-            if type(error) is not click.ClickException:  # about the usage
+            if type(error) is not click.ClickException:  # a subclass, such as a usage error
                 raise
             raise click.ClickException("\n".join(map(printable, error.message.split("\n")))) from error
         except Exception as error:
@@ -118,11 +118,12 @@ class LazyGroup(Group):
         return command
 
     def resolve_command(self, ctx: click.Context, args: list[str]) -> tuple[str | None, click.Command | None, list[str]]:
-        """`node` takes only options, so `node list` means `nodes list`."""
+        """Find the subcommand for the arguments, and read `node list` as `nodes list`, because `node` takes only options."""
         is_plural = args[0] == "node" and len(args) > 1 and not args[1].startswith("-")
         return super().resolve_command(ctx, ["nodes", *args[1:]] if is_plural else args)
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        """Write the list of commands for --help, grouped by SECTIONS, without importing them."""
         own = {name: command.get_short_help_str(limit=100) for name, command in self.commands.items()}
         texts = own | {name: text for name, (_, text) in COMMANDS.items()}
         width = max(map(len, texts))
@@ -202,14 +203,14 @@ def stored_voters(arguments: tuple[str, ...]) -> None:
 
 
 def become_node_program(*arguments: str) -> NoReturn:
-    """Turn this process into the node program: it keeps the pid, so that signals and supervisors reach the node itself."""
+    """Replace this process with the node program. The pid stays the same, so signals and supervisors reach the node itself."""
     if reason := why_no_node():
         raise click.ClickException(reason)
     os.execv(sys.executable, [sys.executable, "-P", "-m", NODE_MODULE, *arguments])
 
 
 def main() -> None:
-    """The console script. Known failures are one line on stderr and status 1; wrong usage is status 2."""
+    """Run the command `quorumlog`. A known failure prints one line on stderr and exits with status 1; wrong usage with 2."""
     # Imports make many objects and no garbage. By default they are searched for cycles again and again, also at the exit.
     gc.set_threshold(NEW_OBJECTS_MAX)
     atexit.register(gc.freeze)
@@ -244,18 +245,19 @@ def main() -> None:
 
 
 def _is_from_echo(error: OSError) -> bool:
+    """Return whether the error was raised inside `click.echo`, that is, while output was written."""
     from traceback import walk_tb  # not needed by --help
 
     return any(frame.f_code is click.echo.__code__ for frame, _ in walk_tb(error.__traceback__))
 
 
 def _discard_output() -> None:
-    """The interpreter would flush the output again when it exits."""
+    """Redirect the standard output to the null device, so that the interpreter's flush at exit does not fail again."""
     os.dup2(os.open(os.devnull, os.O_WRONLY), 1)
 
 
 def _flush_output() -> bool:
-    """Returns False if the buffered output cannot be written."""
+    """Flush the standard output, and return False if it cannot be written."""
     try:
         if sys.stdout is not None:
             sys.stdout.flush()

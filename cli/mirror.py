@@ -306,7 +306,10 @@ def delete(name: str, dry_run: bool, yes: bool, admin: Admin, output: str) -> No
 
 
 def _source(given: str | None, config: str | None) -> Admin:
-    """The environment and the profile are not used: their credentials belong to the destination."""
+    """Return a client for the source cluster, from the addresses of --source and the file of --source-config.
+
+    The environment and the profile are not used, because their credentials belong to the destination.
+    """
     properties = (read_file(Path(config)) if config else {}) | ({ADDRESSES: given} if given else {})
     if ADDRESSES not in properties:
         raise click.UsageError(f"give --source, or {ADDRESSES} in --source-config")
@@ -314,6 +317,7 @@ def _source(given: str | None, config: str | None) -> Admin:
 
 
 def _row(one: Status | Copy) -> dict[str, Any]:
+    """Return the status of a mirror, or of one of its partitions, as a table row."""
     row = {**plain(one), "lag_seconds": round(max(0, one.lag_ms or 0) / 1000, 1)}
     if isinstance(one, Status):
         row |= {"topics": len(one.topics), "state": f"{one.state}, with errors" if one.stops() or one.troubles() else one.state}
@@ -339,6 +343,7 @@ def _print_ending(found: ending.Ending, output: str) -> None:
 
 
 def _ending_lines(found: ending.Ending) -> list[str]:
+    """Return the lines that describe a promotion or failover: what may be missing, differs, is aborted or is paused."""
     still_open = [f"{one.place}: {one.open_transactions}" for one in found.partitions if one.open_transactions]
     return [
         *_listed("this may be missing:", found.may_be_missing),
@@ -350,6 +355,7 @@ def _ending_lines(found: ending.Ending) -> list[str]:
 
 
 def _listed(title: str, lines: Sequence[str]) -> list[str]:
+    """Return the title followed by the lines as bullet points, or nothing if there are no lines."""
     return [title, *(f"- {line}" for line in lines)] if lines else []
 
 

@@ -1,4 +1,4 @@
-"""`quorumlog nodes`: take nodes out of service, for a while or for good."""
+"""`quorumlog nodes`: list nodes, and take them out of service temporarily or permanently."""
 
 import time
 from functools import partial

@@ -1,4 +1,4 @@
-"""Options that several commands share, and how their text is read."""
+"""Options that several commands share, the parsers of their values, and the confirmation of destructive actions."""
 
 import functools
 import os
@@ -28,7 +28,7 @@ Command = TypeVar("Command", bound=Callable[..., Any])
 
 
 def addresses(text: str) -> str:
-    """Comma-separated HOST:PORT, for `type=`."""
+    """Validate a comma-separated list of HOST:PORT from the command line, and return it without spaces."""
     found = [address.strip() for address in text.split(",")]
     for address in found:
         if split_address(address) is None:
@@ -37,12 +37,15 @@ def addresses(text: str) -> str:
 
 
 def bootstrap_option(command: Command) -> Command:
-    """--bootstrap-server, --command-config, --profile and -X, which the command receives as one `Servers`; and --timeout."""
+    """Add the connection options and --timeout to a command, which receives them as `bootstrap_servers`, a `Servers`.
+
+    The connection options are --bootstrap-server, --command-config, --profile and -X. --timeout limits the whole command.
+    """
     return connection_option(_time_limit(command))
 
 
 def admin_option(command: Callable[..., None]) -> Callable[..., None]:
-    """The same options, which the command receives as one `Admin`."""
+    """Add the connection options and --timeout to a command, which receives an `Admin` client for that cluster as `admin`."""
 
     @functools.wraps(command)
     def called(*, bootstrap_servers: Servers, **others: Any) -> None:
@@ -52,26 +55,31 @@ def admin_option(command: Callable[..., None]) -> Callable[..., None]:
 
 
 def connection_option(command: Command) -> Command:
-    """As `bootstrap_option`, for a command with a --timeout of its own."""
+    """Add the connection options to a command, as `bootstrap_option` does, but without --timeout."""
     return _bootstrap_options(command, takes_tuning=False)
 
 
 def connection_option_without_login(command: Command) -> Command:
-    """The same for a command whose users log in themselves: `Servers` has no user and no password."""
+    """Add the connection options to a command whose users log in themselves: its `Servers` has no user and no password."""
     return _bootstrap_options(command, takes_tuning=False, has_login=False)
 
 
 def client_options(command: Command) -> Command:
-    """As `bootstrap_option`, for a command that produces or consumes: -X also takes the properties of librdkafka."""
+    """Add the connection options and --timeout to a command that produces or consumes. -X also takes librdkafka's properties."""
     return client_connection_option(_time_limit(command))
 
 
 def client_connection_option(command: Command) -> Command:
-    """The same for a command with a --timeout of its own."""
+    """Add the connection options, but not --timeout, to a command that produces or consumes. -X takes librdkafka's properties."""
     return _bootstrap_options(command, takes_tuning=True)
 
 
 def _bootstrap_options(command: Command, *, takes_tuning: bool, has_login: bool = True) -> Command:
+    """Add --bootstrap-server, --command-config, --profile and -X to a command.
+
+    The last three are eager, so click processes them first, and their callbacks store the values in `context.meta`. The callback
+    of --bootstrap-server then combines everything into one `Servers`. With `takes_tuning`, -X accepts librdkafka's properties.
+    """
     properties = click.option(
         "-X",
         "properties",
@@ -87,16 +95,18 @@ def _bootstrap_options(command: Command, *, takes_tuning: bool, has_login: bool 
 
 
 def admin_of(servers: Servers, *, needs_quorum: bool = True) -> Admin:
-    """A client that is closed when the command ends."""
+    """Return an `Admin` client for the servers, which is closed when the running command ends."""
     return click.get_current_context().with_resource(Admin(servers, needs_quorum=needs_quorum, client_id="quorumlog-cli"))
 
 
 def _on_time_limit(context: click.Context, _option: click.Parameter, seconds: float | None) -> None:
+    """Start the time limit of --timeout, and cancel it when the command ends."""
     if seconds is not None:
         context.call_on_close(limit_time(seconds))
 
 
 def _on_source(context: click.Context, option: click.Parameter, name: str | None) -> None:
+    """Store the value of --command-config or --profile in the context. An option overrides an environment variable."""
     if not name:
         return
     assert option.name is not None
@@ -110,7 +120,10 @@ def _on_source(context: click.Context, option: click.Parameter, name: str | None
 
 
 def _on_properties(takes_tuning: bool, context: click.Context, _option: click.Parameter, texts: tuple[str, ...]) -> None:
-    """No message repeats a value: it may be a secret."""
+    """Parse the -X properties, and store them in the context, split into connection settings and librdkafka's tuning.
+
+    No error message repeats a value, because it may be a secret.
+    """
     if any("=" not in text or text.lstrip().startswith("=") for text in texts):
         raise click.BadParameter("expected is NAME=VALUE")
     given = dict(map(assignment, texts))
@@ -126,6 +139,7 @@ def _on_properties(takes_tuning: bool, context: click.Context, _option: click.Pa
 
 
 def _on_addresses(has_login: bool, context: click.Context, _option: click.Parameter, text: str) -> Servers:
+    """Combine --bootstrap-server with the stored file, profile and -X properties into the command's `Servers`."""
     origin = context.get_parameter_source("bootstrap_servers")
     overrides, tuning = context.meta.get(PROPERTIES, ({}, {}))
     if "bootstrap.servers" in overrides:
@@ -175,7 +189,7 @@ _profile = _source_option(
 
 
 def assignment(text: str) -> tuple[str, str]:
-    """KEY=VALUE, for `type=`; the value may hold further equals signs."""
+    """Parse a command-line argument KEY=VALUE into its key and value. The value may contain further equals signs."""
     key, equals, value = text.partition("=")
     if not equals or not key.strip():
         raise click.BadParameter(f"{text!r} is not KEY=VALUE")
@@ -183,13 +197,16 @@ def assignment(text: str) -> tuple[str, str]:
 
 
 def setting(text: str) -> tuple[str, str]:
-    """KEY=VALUE of a topic, a broker or a group, for `type=`. A duration or a size can have a unit: retention.ms=7d."""
+    """Parse a setting KEY=VALUE of a topic, a broker or a group.
+
+    A duration or size with a unit (retention.ms=7d) is converted.
+    """
     key, value = assignment(text)
     return key, setting_value(key, value)
 
 
 def node_ids(text: str) -> list[int]:
-    """Comma-separated node ids, for `type=`: 1,2,3."""
+    """Parse a comma-separated list of distinct node ids, such as 1,2,3."""
     try:
         ids = [int(word) for word in text.split(",")]
     except ValueError as error:
@@ -200,7 +217,10 @@ def node_ids(text: str) -> list[int]:
 
 
 def parsed(parse: Callable[[str], Value]) -> Callable[[str], Value]:
-    """A parser of admin/, for `type=`. Old versions of click would drop its message."""
+    """Wrap a parser for use as a click `type=`, so that its ValueError becomes a BadParameter with the same message.
+
+    Old versions of click would drop the message.
+    """
 
     @functools.wraps(parse)
     def checked(text: str) -> Value:
@@ -216,7 +236,7 @@ rate = parsed(bytes_per_s)
 
 
 def topic_partitions(text: str) -> Target:
-    """TOPIC or TOPIC:0,3, for `type=`."""
+    """Parse TOPIC or TOPIC:0,3 into the topic and its sorted partition numbers. No numbers means all partitions."""
     topic, colon, numbers = text.partition(":")
     words = [word.strip() for word in numbers.split(",")] if colon else []
     if not topic or not all(word.isdecimal() for word in words):
@@ -225,7 +245,7 @@ def topic_partitions(text: str) -> Target:
 
 
 def one_partition(target: Target) -> TopicPartition:
-    """Of orders-3 or orders:3."""
+    """Return the single partition that an argument such as orders-3 or orders:3 names. Raises BadParameter otherwise."""
     topic, numbers = target if target[1] else _as_partition(target[0])
     if len(numbers) != 1:
         raise click.BadParameter(f"{topic!r} is not one partition, such as orders-3")
@@ -233,9 +253,10 @@ def one_partition(target: Target) -> TopicPartition:
 
 
 def resolved(admin: Admin, target: Target, *, yes: bool = False) -> Target:
-    """The name orders-3 means a partition of the topic orders, unless a topic has that name.
+    """Interpret a target such as orders-3 as partition 3 of the topic orders, if no topic is itself named orders-3.
 
-    That needs a user at a terminal, who sees the result: a script for a deleted topic logs-1 must not hit a partition of logs.
+    Other targets are returned unchanged. The interpretation needs a user at a terminal who sees the result, and otherwise raises
+    ClickException: a script for a deleted topic logs-1 must not affect a partition of logs.
     """
     topic, numbers = _as_partition(target[0])
     if target[1] or not numbers:
@@ -249,12 +270,13 @@ def resolved(admin: Admin, target: Target, *, yes: bool = False) -> Target:
 
 
 def _as_partition(text: str) -> Target:
+    """Split a name such as orders-3 into ("orders", (3,)). A name without such a suffix gets no partition numbers."""
     topic, _, number = text.rpartition("-")
     return (topic, (int(number),)) if topic and number.isdecimal() else (text, ())
 
 
 def place(text: str) -> tuple[int, int]:
-    """PARTITION:OFFSET, for `type=`."""
+    """Parse a record's position PARTITION:OFFSET, such as 0:17, into the partition number and the offset."""
     partition, colon, offset = text.partition(":")
     if not colon or not partition.isdecimal() or not offset.isdecimal() or int(offset) >= 2**63 - 1:
         raise click.BadParameter(f"{text!r} is not PARTITION:OFFSET, such as 0:17")
@@ -262,7 +284,7 @@ def place(text: str) -> tuple[int, int]:
 
 
 def together(*options: Callable[[Any], Any]) -> Callable[[Command], Command]:
-    """Several options as one decorator. The help lists them in this order."""
+    """Combine several click options into one decorator. The help lists them in the given order."""
     return lambda command: functools.reduce(lambda made, option: option(made), reversed(options), command)
 
 
@@ -273,14 +295,14 @@ throttle_option = click.option(
 
 
 def set_option(text: str) -> Callable[[Command], Command]:
-    """--set, for the settings of a topic."""
+    """Return the repeatable option --set KEY=VALUE for the settings of a topic, with `text` as its help."""
     return click.option(
         "--set", "settings", cls=Option, aliases=["--config"], multiple=True, type=setting, metavar="KEY=VALUE", help=text
     )
 
 
 def wait_option(**how: Any) -> Callable[[Command], Command]:
-    """--wait, with or without a duration. The command receives `wait_s`."""
+    """Return the option --wait [DURATION]. The command receives `wait_s`, which is infinite if no duration is given."""
     return click.option("--wait", "wait_s", is_flag=False, flag_value="inf", metavar="[DURATION]", type=Seconds(min=0), **how)
 
 
@@ -300,9 +322,12 @@ def may(
     output: str = "table",
     also_scripts: bool = False,
 ) -> bool:
-    """Whether to perform an action such as "delete user 'ann'": not in a dry run, and on a terminal only if confirmed.
+    """Return whether to perform an action such as "delete user 'ann'", after asking for confirmation on a terminal.
 
-    `check` raises what the action would raise. It runs before a preview or a question, so a script needs no permission for it.
+    A dry run prints "would ..." and returns False. If the user declines, Abort is raised.
+
+    `check` raises what the action would raise. It runs only before a preview or a question on a terminal, so a script needs no
+    permission for it.
     """
     if check and (dry_run or will_ask(yes=yes)):
         check()
@@ -314,21 +339,24 @@ def may(
 
 
 def may_remove(what: str, *, dry_run: bool, yes: bool, check: Callable[[], object] | None = None) -> bool:
-    """`may`, for a deletion."""
+    """Return whether to delete `what`: False in a dry run, and True after any confirmation that `may` asks for."""
     return may(f"delete {what}", dry_run=dry_run, yes=yes, check=check)
 
 
 def confirm(question: str, *, yes: bool, also_scripts: bool = False) -> None:
-    """Raises Abort unless the user agrees. With `also_scripts`, a script without --yes must answer on its standard input."""
+    """Ask the user at a terminal a yes/no question, unless `yes` is set, and raise Abort if the user declines.
+
+    With `also_scripts`, a script without --yes must answer on its standard input, too.
+    """
     if will_ask(yes=yes) or (also_scripts and not yes):
         click.confirm(printable(question), abort=True, err=True)
 
 
 def will_ask(*, yes: bool) -> bool:
-    """Whether `confirm` asks a user at a terminal."""
+    """Return whether `confirm` would ask a user: there is a terminal, and --yes was not given."""
     return not yes and _has_terminal()
 
 
 def _has_terminal() -> bool:
-    """On Windows, the input NUL also claims to be a terminal."""
+    """Return whether the standard input is a terminal. On Windows NUL also claims to be one, so stderr is checked too."""
     return sys.stdin is not None and sys.stdin.isatty() and (os.name != "nt" or sys.stderr.isatty())

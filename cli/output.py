@@ -27,14 +27,17 @@ output_option = click.option(
 
 
 class Screen(io.StringIO):
-    """Collects what a command prints, as for a terminal."""
+    """A text buffer that claims to be a terminal, so that a command's output is collected with its terminal formatting."""
 
     def isatty(self) -> bool:
         return True
 
 
 def watch_option(command: Callable[..., None]) -> Callable[..., None]:
-    """--watch, with which a command runs again and again. It must return, also if it has printed a problem."""
+    """Add the option --watch to a command, which repeats the command at an interval until Ctrl-C.
+
+    The command must return rather than exit, also after it has printed a problem.
+    """
 
     @functools.wraps(command)
     def watched(*, watch_s: float | None, **others: Any) -> None:
@@ -56,7 +59,10 @@ def watch_option(command: Callable[..., None]) -> Callable[..., None]:
 
 
 def _print_again(command: Callable[[], None]) -> None:
-    """A terminal shows only the newest result. What fails now may work the next time."""
+    """Run one round of a watched command. On a terminal, its output replaces that of the last round.
+
+    Errors are printed and not raised, because the next round may succeed.
+    """
     from quorumlog.admin import AdminError  # not needed by --help
 
     screen = Screen() if sys.stdout.isatty() else None
@@ -75,12 +81,12 @@ def _print_again(command: Callable[[], None]) -> None:
 
 
 def print_data(output: str, value: object) -> None:
-    """One value as the whole output of a command, as JSON or YAML."""
+    """Print a value as the whole output of a command: as YAML if `output` is "yaml", and otherwise as JSON."""
     click.echo(yaml_text(value) if output == "yaml" else json_text(value, indent=2))
 
 
 def print_result(output: str, value: object, *lines: str) -> None:
-    """The value for programs, or the lines for people."""
+    """Print a command's result: `lines` if the output format is "table", and otherwise `value` as JSON or YAML."""
     if output == "table":
         say(*lines)
     else:
@@ -88,12 +94,15 @@ def print_result(output: str, value: object, *lines: str) -> None:
 
 
 def print_item(output: str, value: object) -> None:
-    """One of many values that a command prints as they come: a line of JSON, or a document of YAML."""
+    """Print one value of a stream of results, as a line of JSON or as a YAML document."""
     click.echo(f"---\n{yaml_text(value)}" if output == "yaml" else json_text(value))
 
 
 def yaml_text(value: object) -> str:
-    """The same data as in JSON; control characters are escaped. Without a line feed at the end."""
+    """Serialize a value as YAML with the same data as its JSON form.
+
+    Control characters are escaped; there is no final newline.
+    """
     import yaml
 
     data = json.loads(json.dumps(value))
@@ -102,24 +111,27 @@ def yaml_text(value: object) -> str:
 
 
 def json_text(value: object, indent: int | None = None) -> str:
-    """JSON that a terminal shows and does not obey."""
+    """Serialize a value as JSON with all control characters escaped, so that it is safe to print on a terminal."""
     text = json.dumps(value, indent=indent, ensure_ascii=False)
     return CONTROLS_IN_JSON.sub(lambda control: f"\\u{ord(control[0]):04x}", text)
 
 
 def say(*lines: str) -> None:
-    """Print lines for people, which may contain text from the cluster."""
+    """Print lines on the standard output, with control characters escaped, because they may contain text from the cluster."""
     for line in lines:
         click.echo(printable(line))
 
 
 def printable(text: str) -> str:
-    """Text from a client of the cluster, for people: a terminal would obey its control characters."""
+    """Escape the control characters in untrusted text, so that a terminal does not interpret them."""
     return CONTROLS.sub(lambda control: repr(control[0])[1:-1], text)
 
 
 def print_rows(rows: Sequence[Mapping[str, Any]], output: str, columns: Sequence[str], *, data: object = None) -> None:
-    """Rows as a table of the named columns. Programs get `data`, or else the rows with all their fields."""
+    """Print rows as a table of the named columns, or as JSON or YAML.
+
+    JSON and YAML contain `data` if it is given, and otherwise the rows with all their fields.
+    """
     if output != "table":
         print_data(output, list(rows) if data is None else data)
         return
@@ -134,12 +146,15 @@ def print_rows(rows: Sequence[Mapping[str, Any]], output: str, columns: Sequence
 
 
 def print_row(row: Mapping[str, Any], output: str, columns: Sequence[str]) -> None:
-    """As `print_rows`, for one row. As data, it is not in a list."""
+    """Print a single row as a table, or as one JSON or YAML object that is not wrapped in a list."""
     print_rows([row], output, columns, data=row)
 
 
 def plain_table(rows: Sequence[Mapping[str, Any]], columns: Sequence[str]) -> list[str] | None:
-    """The lines of `table_of` with enough room. None unless all text is ASCII: other characters have other widths."""
+    """Format rows as the lines of a table, like `table_of` at unlimited width, but without importing rich.
+
+    Return None unless all text is ASCII, because other characters have other widths.
+    """
     cells = [[column.replace("_", " ") for column in columns], *([_cell(row[column]) for column in columns] for row in rows)]
     widths = [max(map(len, column)) for column in zip(*cells, strict=True)]
     head, *lines = ("   ".join(map(str.ljust, line, widths)) for line in cells)
@@ -147,7 +162,7 @@ def plain_table(rows: Sequence[Mapping[str, Any]], columns: Sequence[str]) -> li
 
 
 def _width() -> int:
-    """A pipe has none: there every line is as long as its content."""
+    """Return the width available for output: the terminal's columns, or PIPE_WIDTH for a pipe, where lines are not wrapped."""
     if not sys.stdout.isatty():
         return PIPE_WIDTH
     import shutil
@@ -156,7 +171,7 @@ def _width() -> int:
 
 
 def table_of(rows: Sequence[Mapping[str, Any]], columns: Sequence[str]) -> "Table":
-    """The named columns of rows, for a console of rich."""
+    """Build a rich `Table` from the named columns of the rows."""
     from rich import box
     from rich.table import Table
 
@@ -173,6 +188,7 @@ def _cell(value: object) -> str:
 
 
 def _text(value: object) -> str:
+    """Format a value for a table cell: None as "-", a list with commas, and a dictionary as KEY=VALUE pairs."""
     match value:
         case None:
             return "-"

@@ -8,14 +8,14 @@ from quorumlog.host.text import meant_path
 
 
 class UserPath(click.Path):
-    """A path that may begin with ~."""
+    """A click parameter type for a path, in which a leading ~ is expanded."""
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Any:
         return super().convert(_expanded(value), param, ctx)
 
 
 class UserFile(click.File):
-    """A file whose path may begin with ~."""
+    """A click parameter type for a file that it opens, after expanding a leading ~ in its path."""
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Any:
         return super().convert(_expanded(value), param, ctx)

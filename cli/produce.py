@@ -30,7 +30,7 @@ PIPE_WAIT_S = 0.5  # for more lines, before the first ones are sent
 
 
 def separator(text: str) -> str:
-    """One character, for `type=`."""
+    """Parse the argument of --csv-separator: a single character, or the word `tab`."""
     found = "\t" if text in ("tab", r"\t") else text
     if len(found) != 1 or found in '"\r\n':
         raise click.BadParameter(f"{text!r} is not one character such as ; or tab")
@@ -156,6 +156,7 @@ def produce(
 
 
 def _check_text(source: Input, *, input_format: str, **more: Any) -> None:
+    """Check the encoding of the input, and warn if a CSV file is about to be read as plain lines."""
     is_default = click.get_current_context().get_parameter_source("input_format") is ParameterSource.DEFAULT
     if is_default and str(source.name).lower().removesuffix(".gz").endswith((".csv", ".tsv")):
         notify(f"{source.name} is read as plain lines, including its header; --input csv sends each row as a JSON object")
@@ -172,7 +173,10 @@ def _reader(
     input_format: str,
     **more: Any,
 ) -> sources.Read:
-    """Raises UsageError for options that do not go together."""
+    """Return the function that turns a line, row or file of the input into a record, as the options specify.
+
+    Raises UsageError for options that exclude each other.
+    """
     keys = sum(one is not None for one in (key_field, key_separator, fixed_key, key_file))
     for is_wrong, problem in (
         (keys > 1, "--key, --key-separator, --fixed-key and --key-file exclude each other"),
@@ -205,6 +209,7 @@ def _reader(
 
 
 def _pieces(source: Input, *, input_format: str, value_files: tuple[Path, ...], **more: Any) -> Iterator[sources.Piece]:
+    """Yield the parts of the input that each become one record: whole files, CSV rows or lines."""
     if value_files:
         yield from sources.files_of(value_files)
         return
@@ -218,6 +223,7 @@ def _pieces(source: Input, *, input_format: str, value_files: tuple[Path, ...], 
 
 
 def _counted(pieces: Iterable[sources.Piece], source: Input, advance: Advance) -> Iterator[sources.Piece]:
+    """Yield the pieces unchanged, and advance the progress bar by the bytes read from `source`."""
     shown = 0
     for piece in pieces:
         yield piece
@@ -227,6 +233,7 @@ def _counted(pieces: Iterable[sources.Piece], source: Input, advance: Advance) -
 
 
 def _print_receipt(topic: str, output: str, receipt: Receipt) -> None:
+    """Print the input line, the partition and the offset of a stored record, for --print-offsets."""
     if output == "table":
         click.echo(f"{receipt.line or '-'}\t{receipt.partition}:{'-' if receipt.offset is None else receipt.offset}")
     else:

@@ -1,4 +1,4 @@
-"""How far a command is, and its remarks on the way. Both go to the standard error."""
+"""Progress bars and notices of commands. Both go to the standard error."""
 
 import contextlib
 import sys
@@ -11,12 +11,13 @@ from quorumlog.cli.output import printable
 
 
 def notify(text: str) -> None:
+    """Print a notice or a warning on stderr, with control characters escaped."""
     click.echo(printable(text), err=True)
 
 
 @contextlib.contextmanager
 def progress(title: str, total: int | None, *, in_bytes: bool = False) -> Iterator[Advance]:
-    """A bar, and a function that adds to it. Without a terminal or a total, nothing is shown."""
+    """Show a progress bar during the block, and yield a function that advances it. Without a terminal or a total, show none."""
     if total is None or not sys.stderr.isatty():
         yield lambda _count: None
         return
