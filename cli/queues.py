@@ -105,6 +105,7 @@ def describe(name: str, bootstrap_servers: Servers, output: str) -> None:
 
 
 def _mention_delays(admin: Admin, name: str, output: str) -> None:
+    """Point the user to `quorumlog delays list` if the queue's topic allows delayed jobs and the output is a table."""
     with suppress(AdminError):  # the user may not see the topic's settings
         if output == "table" and admin.configs.of_topic(name).get(ENABLE) == "true":
             notify(f"for jobs that are scheduled for later, run `quorumlog delays list {name}`")
@@ -180,6 +181,7 @@ def unlock(
 
 
 def _at(admin: Admin, group: str, topic: str | None, places: Sequence[tuple[int, int]]) -> dict[TopicPartition, list[int]]:
+    """Group the given (partition, offset) pairs by partition of the one topic that the share group reads or `topic` selects."""
     topics = sorted({one.topic for one in admin.shares.starts([group])[group] if topic in (None, one.topic)})
     if not topics:
         raise click.ClickException(f"{group!r} is no share group that reads {repr(topic) if topic else 'a topic'}")
@@ -190,7 +192,7 @@ def _at(admin: Admin, group: str, topic: str | None, places: Sequence[tuple[int,
 
 
 def _of_member(admin: Admin, group: str, topic: str | None, member: str) -> tuple[dict[TopicPartition, list[int]], int]:
-    """Return the member's offsets, and the number of locks whose members are unknown."""
+    """Return the offsets that a member has locked, by partition, and the number of locks that the nodes did not list."""
     parts = [one for one in admin.shares.deliveries(group) if topic in (None, one.topic)]
     locks = {one.place: held for one in parts if (held := [lock.offset for lock in one.locks if lock.member == member])}
     if not locks:
@@ -199,6 +201,7 @@ def _of_member(admin: Admin, group: str, topic: str | None, member: str) -> tupl
 
 
 def _lines(queue: Queue) -> dict[str, str]:
+    """Return the labels and texts that `queues describe` prints for a queue."""
     return {
         "queue": queue.name + (", in order by key" if queue.is_ordered else ""),
         "attempts": f"{queue.attempts}, each of at most {age(queue.job_timeout_ms / 1000)}",

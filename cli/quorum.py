@@ -133,6 +133,7 @@ def update(node_id: int, address: str, admin: Admin) -> None:
 
 
 def _may_change(admin: Admin, before: Sequence[int], after: Sequence[int], *, dry_run: bool, yes: bool) -> bool:
+    """Print the voter set before and after a change, and return whether to make it: after confirmation, and not in a dry run."""
     click.echo(f"voters now: {ids_text(before)} ({tolerance(len(before))})", err=True)
     click.echo(f"voters then: {ids_text(after)} ({tolerance(len(after)) if after else 'there must be one'})", err=True)
     if dry_run:  # the change itself waits for a node that is still starting
@@ -141,7 +142,7 @@ def _may_change(admin: Admin, before: Sequence[int], after: Sequence[int], *, dr
 
 
 def _check(admin: Admin, voters: Sequence[int]) -> None:
-    """Raises ClickException unless these nodes can be the voters now."""
+    """Raise ClickException unless all these nodes keep the metadata log and a majority of them is up."""
     members = {one.id: one for one in admin.quorum.members()}
     if unfit := [node for node in voters if node not in members or members[node].role == "observer"]:
         raise click.ClickException(f"node {unfit[0]} does not keep the metadata log: it must run with quorum_learner = true")
@@ -155,7 +156,10 @@ def _add(admin: Admin, node_id: int, timeout_s: float) -> None:
 
 
 def _say_voters(admin: Admin) -> None:
-    """A node that starts needs the address of some voter, and a voter with an empty disk must know all of them."""
+    """Print the current voters and, if their number is odd, the `voters` setting to write into each node's configuration.
+
+    A starting node needs the address of some voter, and a voter with an empty disk must know all of them.
+    """
     members = admin.quorum.members()
     voters, addresses = voters_of(members), {one.id: one.address for one in members if one.address is not None}
     say(f"the voters are {ids_text(voters)}; {present_tolerance(members)}")

@@ -52,7 +52,10 @@ from_option = click.option(
 
 
 def match_options(command: Function) -> Function:
-    """Four options, which the command receives as one function `accepts`. A record must satisfy each that is given."""
+    """Add the four --match-... options to a command, which receives them as one predicate `accepts`.
+
+    A record is accepted only if it satisfies every filter that is given.
+    """
 
     @functools.wraps(command)
     def with_filter(**others: Any) -> None:
@@ -66,11 +69,15 @@ def match_options(command: Function) -> Function:
 
 
 def schema_options(text: str) -> Callable[[Function], Function]:
-    """The command receives `has_schema` and `url`, for `payloads_of`."""
+    """Return a decorator that adds --schema, with `text` as its help, and --registry.
+
+    The command receives `has_schema` and `url`, which it passes to `payloads_of`.
+    """
     return lambda command: click.option("--schema", "has_schema", is_flag=True, help=text)(url_option(command))
 
 
 def payloads_of(has_schema: bool, url: str | None, servers: Servers) -> "Payloads | None":
+    """Return the encoder and decoder of records with registered schemas, or None without --schema and --registry."""
     if not has_schema and not url:
         return None
     from quorumlog.admin.schemas.payloads import Payloads
@@ -79,7 +86,10 @@ def payloads_of(has_schema: bool, url: str | None, servers: Servers) -> "Payload
 
 
 def showing_options(command: Function) -> Function:
-    """Filters, schemas and formats. The command receives one function `show`, which says whether it has printed a record."""
+    """Add the options that filter, decode and format records to a command, which receives them as one function `show`.
+
+    `show` prints a record if it passes the filters, and returns whether it did.
+    """
 
     @functools.wraps(command)
     def showing(
@@ -110,6 +120,7 @@ def showing_options(command: Function) -> Function:
 
 
 def _printer(output: str, line: str | None, *, is_raw: bool, with_topic: bool) -> Callable[[Message], None]:
+    """Return the function that prints one record as --output, --format and --raw specify. Raises UsageError if they conflict."""
     if output != "table":
         if line is not None or is_raw:
             raise click.UsageError(f"{'--raw' if is_raw else '--format'} and --output exclude each other")

@@ -21,7 +21,7 @@ url_option = click.option(
 
 
 def registry_option(command: Callable[..., None]) -> Callable[..., None]:
-    """--registry and the options for the cluster, which the command receives as one `Registry`."""
+    """Add --registry and the connection options to a command, which receives a schema registry client as `registry`."""
 
     @functools.wraps(command)
     def called(*, url: str | None, bootstrap_servers: Servers, **others: Any) -> None:
@@ -31,7 +31,10 @@ def registry_option(command: Callable[..., None]) -> Callable[..., None]:
 
 
 def registry_of(url: str | None, servers: Servers) -> Registry:
-    """Raises AdminError, and UsageError for a wrong URL."""
+    """Return a client for the schema registry at `url`, or by default for the configured one or that of the cluster's nodes.
+
+    Raises UsageError for an invalid URL, and AdminError for other failures.
+    """
     try:
         return choice.registry_of(url, servers, functools.partial(click.echo, err=True))
     except InvalidInput as error:

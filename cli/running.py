@@ -1,4 +1,4 @@
-"""What commands have in common that run until they are stopped."""
+"""Progress reports, metrics and error handling for commands that run until they are stopped."""
 
 import contextlib
 import time
@@ -21,15 +21,18 @@ metrics_option = click.option("--metrics", metavar="HOST:PORT", help="Serve metr
 
 
 class Report:
-    """Lines on stderr: changes at once, progress every few seconds."""
+    """A status reporter for a long-running command. It prints changes on stderr at once, and progress every few seconds."""
 
     def __init__(self) -> None:
         self._state, self._problem = "", ""
-        self._done = 0
+        self._done = 0  # the count at the last progress line
         self._reported_at = time.monotonic()
 
     def show(self, *, state: str, problem: str, done: int, doing: str, remark: str = "") -> None:
-        """A line about the progress has `doing`, the rate at which `done` grows, and `remark`. An empty state is not shown."""
+        """Print the state and the problem if they have changed, and a progress line at most every REPORT_S seconds.
+
+        The progress line has `doing`, the rate at which `done` grows, and `remark`. An empty state is not printed.
+        """
         if state and state != self._state:
             self._state = state
             click.echo(state, err=True)
@@ -44,17 +47,23 @@ class Report:
 
 
 def until_end_option(name: str, text: str) -> Callable[[Command], Command]:
-    """The command receives `name`, which is also the former spelling of the option."""
+    """Return the flag -e/--until-end, with `text` as its help.
+
+    The command receives it as `name`, which is also accepted as the former spelling of the option.
+    """
     return click.option("-e", "--until-end", name, cls=Option, aliases=[f"--{name.replace('_', '-')}"], is_flag=True, help=text)
 
 
 def serve_metrics(address: str | None, serve: Callable[[str, int], Callable[[Progress], None]]) -> Callable[[Progress], None]:
-    """Serve the metrics if --metrics has an address. Returns what updates them. Raises UsageError."""
+    """Start a metrics server with `serve` if there is an address, and return the function that updates the metrics.
+
+    Without an address, the returned function does nothing. Raises UsageError for an invalid address.
+    """
     return serve(*metrics_address(address)) if address else lambda _progress: None
 
 
 def metrics_address(address: str) -> tuple[str, int]:
-    """Raises UsageError."""
+    """Parse the HOST:PORT of --metrics into host and port. Raises UsageError if it is invalid."""
     if (found := split_address(address)) is None:
         raise click.UsageError(f"--metrics: {address!r} is not HOST:PORT, such as 127.0.0.1:9465")
     return found
@@ -62,7 +71,7 @@ def metrics_address(address: str) -> tuple[str, int]:
 
 @contextlib.contextmanager
 def one_line(*kinds: type[Exception]) -> Iterator[None]:
-    """Errors of these kinds end the command with their message."""
+    """Turn exceptions of these kinds within the block into a ClickException, which prints only their message."""
     try:
         yield
     except kinds as error:
@@ -71,7 +80,7 @@ def one_line(*kinds: type[Exception]) -> Iterator[None]:
 
 @contextlib.contextmanager
 def needing(extra: str) -> Iterator[None]:
-    """A library that is not installed ends the command with the way to install it."""
+    """Turn an ImportError within the block into an error that tells the user how to install the package's `extra`."""
     try:
         yield
     except ImportError as error:
@@ -80,7 +89,7 @@ def needing(extra: str) -> Iterator[None]:
 
 @contextlib.contextmanager
 def cluster_at(servers: Servers) -> Iterator[None]:
-    """Raises AdminError unless the cluster has a quorum, and for the errors of confluent-kafka within the block."""
+    """Check that the cluster is reachable and has a quorum, and turn confluent-kafka's errors in the block into AdminError."""
     if reason := clients.complaint(servers):
         raise Unavailable(reason)
     with clients.translated(servers):

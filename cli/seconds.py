@@ -6,7 +6,7 @@ import click
 
 
 class AnySeconds(click.types.FloatParamType):
-    """A number of seconds, or a duration with a unit such as 5m."""
+    """A click parameter type for seconds, given as a number or as a duration with a unit such as 5m."""
 
     name = "duration"
 
@@ -24,4 +24,4 @@ class AnySeconds(click.types.FloatParamType):
 
 
 class Seconds(AnySeconds, click.FloatRange):
-    """The same within a range, which the help shows."""
+    """A click parameter type for seconds or a duration such as 5m, limited to a range that the help shows."""

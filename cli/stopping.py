@@ -1,4 +1,4 @@
-"""What ends a command early: a time limit, and Ctrl-C or SIGTERM, which it checks when it can stop."""
+"""The ways to end a command early: a time limit, and Ctrl-C or SIGTERM, which the command checks when it can stop safely."""
 
 import signal
 import time
@@ -16,13 +16,16 @@ POLL_S = 0.1
 
 
 class TimeIsUp(BaseException):
-    """The time limit of a command has passed. Not an Exception: the code on the way must not treat it as a failed attempt."""
+    """The exception raised when a command's time limit has passed.
+
+    It is a BaseException, so that code that retries does not treat it as a failed attempt.
+    """
 
 
 def limit_time(seconds: float) -> Callable[[], None]:
-    """Raise TimeIsUp in this thread, which must be the main one, after so many seconds. Returns what takes the limit back.
+    """Schedule TimeIsUp to be raised in the main thread after `seconds`, and return a function that cancels the limit.
 
-    A call of librdkafka that is under way ends first, after ten seconds at most.
+    Call it from the main thread. A call of librdkafka that is in progress ends first, after ten seconds at most.
     """
 
     def give_up() -> None:
@@ -32,39 +35,41 @@ def limit_time(seconds: float) -> Callable[[], None]:
 
 
 def has_own_timeout() -> bool:
-    """Whether the user has given --timeout to the running command."""
+    """Return whether the user has given --timeout to the running command."""
     return click.get_current_context().get_parameter_source("timeout") is ParameterSource.COMMANDLINE
 
 
 def patience(seconds: float) -> float | None:
-    """How long a command waits without progress: without limit if the user has given --timeout."""
+    """Return how long to wait without progress: `seconds`, or None (no limit) if the user has given --timeout."""
     return None if has_own_timeout() else seconds
 
 
 class StopRequested(Exception):
-    """The user or the system wants the command to end."""
+    """The exception that `StopSignals.check` raises after Ctrl-C or SIGTERM."""
 
 
 class StopSignals:
-    """Within the `with` block the first SIGINT or SIGTERM only makes `check` raise; the second ends us by its default action.
+    """A context manager that defers SIGINT and SIGTERM: the first signal only makes `check` raise StopRequested.
 
-    An exception at any time could come after the start of a process and before the command knows its id.
+    The same signal a second time ends the process by its default action. An exception at an arbitrary point would be unsafe: it
+    could come after a child process was started and before the command knows its id.
     """
 
     def __init__(self) -> None:
         self._is_requested = False
 
     def is_set(self) -> bool:
-        """With `wait`, this lets it stand for a `threading.Event`."""
+        """Return whether a stop signal has arrived. With `wait`, this lets the object replace a `threading.Event`."""
         return self._is_requested
 
     def wait(self, seconds: float) -> None:
+        """Sleep for `seconds`, or until a stop signal arrives."""
         end = time.monotonic() + seconds
         while not self._is_requested and (rest := end - time.monotonic()) > 0:
             time.sleep(min(rest, POLL_S))
 
     def check(self) -> None:
-        """Raises StopRequested once a signal has come."""
+        """Raise StopRequested if a stop signal has arrived."""
         if self._is_requested:
             raise StopRequested
 

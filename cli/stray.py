@@ -108,7 +108,7 @@ def restore(directories: Sequence[Path], target: str, partitions: int | None, bo
 
 
 def _opened(directories: Sequence[Path]) -> "list[StrayRecords]":
-    """Raises ClickException for logs that cannot be read, or do not belong together."""
+    """Open the stray logs in the directories. Raises ClickException if they are unreadable or do not belong together."""
     from quorumlog.node.storage.stray_records import StrayRecords, Unreadable
 
     try:
@@ -126,5 +126,6 @@ def _opened(directories: Sequence[Path]) -> "list[StrayRecords]":
 
 
 def _readable(row: dict[str, Any]) -> dict[str, Any]:
+    """Return the row of a stray log with a readable size and the local time at which it was moved aside."""
     moved = time.strftime("%Y-%m-%d %H:%M", time.localtime(row["moved_ms"] / 1000))
     return row | {"size": size_text(row["size"]), "moved": moved}

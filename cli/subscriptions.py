@@ -273,6 +273,7 @@ def delete(name: str, dry_run: bool, yes: bool, admin: Admin, output: str) -> No
 
 
 def _secret_in(file: Path | None, option: str = "--secret-file") -> str | None:
+    """Read a secret from a file, or return None without a file. Raises BadParameter for `option` if the file is empty."""
     if file is None:
         return None
     if not (secret := read_text(file).strip()):
@@ -285,6 +286,7 @@ def _backlog(status: Status) -> str:
 
 
 def _state(status: Status) -> str:
+    """Describe the state of a subscription, with the reason if it is denied or cannot deliver."""
     if status.state == DENIED:
         return "denied: its owner is deleted, or lacks READ on the topic or the group"
     if status.state == RUNNING and status.gateways != 0 and (outage := status.outage):
@@ -295,6 +297,7 @@ def _state(status: Status) -> str:
 
 
 def _lines(status: Status) -> dict[str, str]:
+    """Return the labels and texts that `subscriptions describe` prints."""
     failure = status.last_failure
     gateways = "unknown" if status.gateways is None else status.gateways
     return {

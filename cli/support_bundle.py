@@ -1,4 +1,4 @@
-"""`quorumlog support-bundle`: everything that others need to help, in one file, and nothing secret."""
+"""`quorumlog support-bundle`: write the state of a cluster to one file for a bug report, without secrets."""
 
 import os
 import time

@@ -17,7 +17,7 @@ from quorumlog.cli.options import admin_of, client_options
 from quorumlog.cli.progress import notify
 from quorumlog.cli.record_options import showing_options, topics_options
 
-COUNT_MAX = 10_000  # so many of each partition are in memory
+COUNT_MAX = 10_000  # this many records of each partition are held in memory
 
 
 @click.command()

@@ -23,6 +23,7 @@ Pairs = tuple[tuple[str, str], ...]
 
 
 def _pairs_option(name: str, help_text: str) -> Callable[[Any], Any]:
+    """Return a repeatable option --NAME KEY=VALUE. The command receives the pairs under the plural of `name`."""
     return click.option(f"--{name}", f"{name}s", metavar="KEY=VALUE", multiple=True, type=assignment, help=help_text)
 
 
@@ -179,12 +180,15 @@ def delete_tenant(name: str, keep_topics: bool, dry_run: bool, yes: bool, admin:
 
 
 def _changes(pairs: Pairs, deleted: tuple[str, ...]) -> dict[str, str | None]:
+    """Merge the keys to set and to delete into one mapping, where None deletes. Raises UsageError if a key is in both."""
     if both := dict(pairs).keys() & set(deleted):
         raise click.UsageError(f"{min(both)} would be set and deleted")
     return {**dict(pairs), **dict.fromkeys(deleted)}
 
 
 def _row(tenant: Tenant) -> dict[str, object]:
+    """Return a tenant as a table row, with its usage next to its limits."""
+
     def of(used: str, key: str) -> str:
         return f"{used} of {limit_text(key, tenant.limits[key])}" if key in tenant.limits else used
 

@@ -1,4 +1,4 @@
-"""`quorumlog transactions`: which are under way, and which hang on a partition though nobody will ever end them."""
+"""`quorumlog transactions`: list transactions, and find and abort those that hang on a partition with no coordinator."""
 
 from collections.abc import Iterable, Sequence
 from functools import partial
@@ -140,7 +140,11 @@ def abort(target: Target, start_offset: int, dry_run: bool, yes: bool, admin: Ad
 
 
 def beside(opened: Iterable[Row], listed: Iterable[Row], *, only_known: bool) -> list[Row]:
-    """The open transactions of partitions, with what the coordinators know of their producers. A hanging one is unknown."""
+    """Join the rows of transactions open on partitions with the rows that the coordinators list, by producer id.
+
+    A transaction that is not listed, such as a hanging one, gets None in the coordinator's columns, or is omitted with
+    `only_known`.
+    """
     by_producer = {row["producer_id"]: row for row in listed}
     unknown = dict.fromkeys(LIST_COLUMNS)
     return [
@@ -151,6 +155,7 @@ def beside(opened: Iterable[Row], listed: Iterable[Row], *, only_known: bool) ->
 
 
 def _places(admin: Admin, targets: Sequence[Target]) -> list[TopicPartition]:
+    """Return the partitions that the targets name, or all partitions of the cluster if there are no targets."""
     if not targets:
         return [place for topic in admin.topics.all().values() for place in topic.places()]
     targets = [resolved(admin, one) for one in targets]
