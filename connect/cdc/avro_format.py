@@ -85,7 +85,7 @@ class AvroWriter:
             (avro_name(column.name), column.kind.convert, *column.kind.substitutes(is_required=column.is_required))
             for column in table.columns
         ]
-        self._keys = [self._columns[place][:2] for place in table.key_indexes]
+        self._keys = [self._columns[index][:2] for index in table.key_indexes]
         if table.key_columns:
             self._encode_key = _encoder(registry, subject_of(topic, KEY), avro_schema(key_schema(server, table), set()))
         value = avro_schema(value_schema(server, table), set())
@@ -95,9 +95,9 @@ class AvroWriter:
 
     def _add_defaults(self, fields: Sequence[dict[str, Any]], key_indexes: Sequence[int]) -> None:
         """Give required non-key fields a default, so that adding a NOT NULL column is a compatible schema change."""
-        for place, (_, _, zero, _) in enumerate(self._columns):
-            if zero is not None and place not in key_indexes:
-                fields[place]["default"] = _default(zero)
+        for index, (_, _, zero, _) in enumerate(self._columns):
+            if zero is not None and index not in key_indexes:
+                fields[index]["default"] = _default(zero)
 
     def _key_struct(self, key: Key) -> dict[str, Any]:
         return {name: convert(value) for (name, convert), value in zip(self._keys, key, strict=True)}
@@ -125,13 +125,13 @@ class AvroWriter:
 
     def _struct(self, row: Row, *, is_old: bool) -> dict[str, Any]:
         """Convert a row's texts to an Avro record, with substitutes for the values that the log lacks."""
-        found = {}
+        record = {}
         for (name, convert, missing, unavailable), value in zip(self._columns, row, strict=True):
             if value is UNCHANGED:
-                found[name] = unavailable
+                record[name] = unavailable
             else:
-                found[name] = convert(value) if isinstance(value, str) else missing if is_old else None
-        return found
+                record[name] = convert(value) if isinstance(value, str) else missing if is_old else None
+        return record
 
 
 def _encoder(registry: Subjects, subject: str, schema: Any) -> Encode:
@@ -154,24 +154,24 @@ def _default(value: Any) -> Any:
         case bytes():
             return value.decode("latin-1")
         case dict():
-            return {name: _default(one) for name, one in value.items()}
+            return {name: _default(member) for name, member in value.items()}
         case _:
             return value
 
 
 def avro_name(name: str) -> str:
     """Return a valid Avro name: only letters, digits and underscores, and no digit first."""
-    found = NOT_IN_NAMES.sub("_", name)
-    return f"_{found}" if found[:1].isdigit() else found
+    cleaned = NOT_IN_NAMES.sub("_", name)
+    return f"_{cleaned}" if cleaned[:1].isdigit() else cleaned
 
 
 def check_field_names(table: str, columns: Sequence[str]) -> None:
     """Raise CaptureError if two columns of the table would get the same Avro field name."""
     fields: dict[str, str] = {}
     for column in columns:
-        if (other := fields.setdefault(avro_name(column), column)) != column:
+        if (first_column := fields.setdefault(avro_name(column), column)) != column:
             raise CaptureError(
-                f"columns {other!r} and {column!r} of {table} would share the Avro field {avro_name(column)}; "
+                f"columns {first_column!r} and {column!r} of {table} would share the Avro field {avro_name(column)}; "
                 "rename one of them, or use the format json"
             )
 
@@ -185,33 +185,34 @@ def avro_schema(schema: Schema, known: set[str]) -> Any:
         case "struct":
             return _record(schema, known)
         case "array":
-            found = {"type": "array", "items": _field_type(schema["items"], known)}
+            converted = {"type": "array", "items": _field_type(schema["items"], known)}
         case name:
-            found = {"type": TYPES.get(name, name)} | ({"connect.type": name} if name == "int16" else {})
+            converted = {"type": TYPES.get(name, name)} | ({"connect.type": name} if name == "int16" else {})
     if "name" in schema:
-        found |= {"connect.version": schema["version"], "connect.name": schema["name"]}
+        converted |= {"connect.version": schema["version"], "connect.name": schema["name"]}
     parameters = schema.get("parameters", {})
     if parameters:
-        found["connect.parameters"] = parameters
+        converted["connect.parameters"] = parameters
     if schema.get("name") == DECIMAL:
         precision = int(parameters.get("connect.decimal.precision", DECIMAL_PRECISION))
-        found |= {"logicalType": "decimal", "scale": int(parameters["scale"]), "precision": precision}
-    return found if len(found) > 1 else found["type"]
+        converted |= {"logicalType": "decimal", "scale": int(parameters["scale"]), "precision": precision}
+    return converted if len(converted) > 1 else converted["type"]
 
 
-def _field_type(schema: Schema, known: set[str]) -> Any:
-    found = avro_schema(schema, known)
-    return ["null", found] if schema["optional"] else found
+def _field_type(schema: Schema, defined: set[str]) -> Any:
+    converted = avro_schema(schema, defined)
+    return ["null", converted] if schema["optional"] else converted
 
 
-def _record(schema: Schema, known: set[str]) -> Any:
+def _record(schema: Schema, defined: set[str]) -> Any:
     *namespace, name = map(avro_name, schema["name"].split("."))
     full_name = ".".join([*namespace, name])
-    if full_name in known:
+    if full_name in defined:
         return full_name
-    known.add(full_name)
+    defined.add(full_name)
     fields: Sequence[dict[str, Any]] = [
-        {"name": avro_name(field["field"]), "type": _field_type(field, known)} | ({"default": None} if field["optional"] else {})
+        {"name": avro_name(field["field"]), "type": _field_type(field, defined)}
+        | ({"default": None} if field["optional"] else {})
         for field in schema["fields"]
     ]
     return {"type": "record", "name": name, "namespace": ".".join(namespace), "fields": fields, "connect.name": schema["name"]}

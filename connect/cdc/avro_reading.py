@@ -27,9 +27,9 @@ class AvroEvents(Subjects):
         self._own: dict[str, Callable[[bytes], Any]] = {}
 
     def register(self, subject: str, schema: Schema) -> int:
-        number = ID_MAX + 1 + len(self._own)
-        self._own[str(number)] = _codec(to_json(schema))
-        return number
+        schema_id = ID_MAX + 1 + len(self._own)
+        self._own[str(schema_id)] = _codec(to_json(schema))
+        return schema_id
 
     def decode(self, content: bytes, header: bytes | None, subject: str) -> Any:
         """Decode a key or value in Avro. Raises ValueError if it is unreadable, and ClusterError if the registry fails."""
@@ -47,5 +47,5 @@ class AvroEvents(Subjects):
 
 def _codec(text: str) -> Callable[[bytes], Any]:
     """Return a function that decodes data of this Avro schema. Logical types keep their underlying types, as in JSON."""
-    parsed = fastavro.parse_schema(json.loads(text, object_hook=lambda found: {**found, "logicalType": ""}))
+    parsed = fastavro.parse_schema(json.loads(text, object_hook=lambda schema_object: {**schema_object, "logicalType": ""}))
     return lambda data: json.loads(to_json(fastavro.schemaless_reader(BytesIO(data), parsed, None)))

@@ -86,7 +86,10 @@ class Capture:
 
     def __init__(self, config: Config, settings: Mapping[str, Any], stop: Stop, on_progress: Callable[[Progress], None]) -> None:
         """Prepare the capture. `settings` are librdkafka's: where the cluster is, and how to authenticate there."""
-        self._config, self._settings, self._stop, self._on_progress = config, dict(settings), stop, on_progress
+        self._config = config
+        self._settings = dict(settings)
+        self._stop = stop
+        self._on_progress = on_progress
         self.progress = Progress()
         self.failure = ""  # the error of the last failed attempt; cleared when another one makes progress
         self._batch_bytes = BATCH_BYTES
@@ -97,7 +100,8 @@ class Capture:
         With `until_current`, also end once everything that was committed before the stream began is published. Raises
         CaptureError if the operator must act.
         """
-        failures, was_standby = 0, False
+        failures = 0
+        was_standby = False
         while not self._stop.is_set():
             try:
                 with closing(open_source(self._config, self)) as source:
@@ -186,8 +190,11 @@ class Attempt:
     """One attempt of a capture: it copies tables and follows the stream until a failure, or until a new copy is needed."""
 
     def __init__(self, capture: Capture, source: Source, publisher: Target, config: Config, stop: Stop) -> None:
-        self._capture, self._source, self._publisher = capture, source, publisher
-        self._config, self._stop = config, stop
+        self._capture = capture
+        self._source = source
+        self._publisher = publisher
+        self._config = config
+        self._stop = stop
         self._format = format_of(config)
         self._writers: WeakKeyDictionary[Table, tuple[str, Writer]] = WeakKeyDictionary()
         self._names: set[str] = set()  # of the captured tables, also of those that only the stream still has
@@ -240,15 +247,16 @@ class Attempt:
                 self._capture.report(
                     table=table.full_name, tables_left=len(tables) - number, table_rows=table.rows, table_copied=0
                 )
-                found, rows = snapshot.read(table.full_name, self.position.last_key(table.full_name))
+                described, rows = snapshot.read(table.full_name, self.position.last_key(table.full_name))
                 with closing(rows):
-                    self._copy_table(snapshot, found, rows)
+                    self._copy_table(snapshot, described, rows)
         self._capture.report(table="", tables_left=0, table_rows=-1, table_copied=0)
 
     def _copy_table(self, snapshot: Snapshot, table: Table, rows: Rows) -> None:
         """Publish one table's rows as read events, with intermediate commits if the table has a key."""
         origin = Origin(time.time_ns() // 1000, {}, is_copy=True)
-        count, started_at = 0, time.monotonic()
+        count = 0
+        started_at = time.monotonic()
         if table.full_name in self.position.stale and table.full_name not in self.position.tables and self._config.truncates:
             self._send(table, Event("t", ()), origin, snapshot.address)
         row: Row = ()
@@ -266,7 +274,8 @@ class Attempt:
             # Without a key, an interrupted copy could not continue. So it is published as a whole, or not at all.
             if table.key_columns and count % 100 == 0 and (count >= COPIED_MAX or time.monotonic() - started_at > COPY_COMMIT_S):
                 self._commit_copied(table, snapshot, table.key_of(row), count)
-                count, started_at = 0, time.monotonic()
+                count = 0
+                started_at = time.monotonic()
             elif count % 1000 == 0:
                 if not table.key_columns and 1000 * (time.monotonic() - started_at) > PATIENT_TRANSACTION_MS:
                     raise CaptureError(f"{table.full_name} is too large to be copied in one transaction; give it a primary key")
@@ -284,13 +293,13 @@ class Attempt:
 
     def _send(self, table: Table, event: Event, origin: Origin, address: Address) -> None:
         """Encode an event, and send it to the table's topic."""
-        found = self._writers.get(table)
-        if found is None:
+        cached = self._writers.get(table)
+        if cached is None:
             if table.full_name not in self._names:
                 self._names.add(table.full_name)
                 topics_of(self._config.name, sorted(self._names), captured=self._names - {table.full_name})
-            found = self._writers[table] = self._source.server.topic(table), self._source.writer(table, self._format)
-        topic, writer = found
+            cached = self._writers[table] = self._source.server.topic(table), self._source.writer(table, self._format)
+        topic, writer = cached
         headers = [
             (name, writer.header(key)) for name, key in ((NEW_KEY, event.new_key), (OLD_KEY, event.old_key)) if key is not None
         ]
@@ -322,7 +331,8 @@ class Attempt:
 
         With `is_hasty`, the position is committed at once even if there were no changes.
         """
-        sent, started_at = streaming.changes, time.monotonic()
+        sent = streaming.changes
+        started_at = time.monotonic()
         while True:
             is_idle = not stream.advance(0.0 if streaming.changes > sent else POLL_S)
             changes = streaming.changes - sent
@@ -330,7 +340,8 @@ class Attempt:
                 if changes >= PARTIAL_CHANGES or (changes and time.monotonic() - started_at > PARTIAL_S):
                     self._publisher.commit(streaming.partial_position())
                     self._count(streaming, changes)
-                    sent, started_at = streaming.changes, time.monotonic()
+                    sent = streaming.changes
+                    started_at = time.monotonic()
                     self._watch()
                 elif is_idle or not changes:  # a long transaction may change only other tables
                     self._watch()

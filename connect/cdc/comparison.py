@@ -70,7 +70,8 @@ class Comparison:
         A field that an event lacks is null, and one that the table lacks is ignored: the table may have changed since.
         `unavailable` has the placeholder values that mean "unchanged".
         """
-        self._fields, self._unavailable = tuple(fields), unavailable
+        self._fields = tuple(fields)
+        self._unavailable = unavailable
         self._sql = sqlite3.connect("")
         self._sql.executescript(SCHEMA)
         self._deleted: str | None = None  # the last deleted row, from which a row with a new key takes its unchanged values
@@ -96,10 +97,10 @@ class Comparison:
             for row, count in ((entry.before, -1), (entry.after, 1)):
                 if row is not None:
                     self._sql.execute(COUNT.format("found"), (key := self._text(row), count))
-                    self._clear(key, entry)
+                    self._resolve_suspect(key, entry)
         else:
             self._replace(key := to_json(entry.key), entry)
-            self._clear(key, entry)
+            self._resolve_suspect(key, entry)
 
     def _replace(self, key: str, entry: Entry) -> None:
         """Store or delete the replayed row with this key. Unchanged values are taken from its previous version."""
@@ -108,12 +109,14 @@ class Comparison:
             self._sql.execute("DELETE FROM found WHERE key = ?", (key,))
             return
         row = entry.after
-        if unchanged := [name for name, mark in self._unavailable.items() if row.get(name) == mark and entry.op != "r"]:
+        if unchanged := [
+            name for name, placeholder in self._unavailable.items() if row.get(name) == placeholder and entry.op != "r"
+        ]:
             old = json.loads((self._deleted if entry.is_moved else self._row("found", key)[0]) or "{}")
             row = {**row, **{name: old[name] for name in unchanged if name in old}}
         self._sql.execute("INSERT OR REPLACE INTO found VALUES (?, ?, 1)", (key, self._text(row)))
 
-    def _clear(self, key: str, entry: Entry) -> None:
+    def _resolve_suspect(self, key: str, entry: Entry) -> None:
         """Note that an event has touched this suspect, and clear it if both sides agree now or the event is inexact."""
         if not self._has_suspects or not self._sql.execute("UPDATE suspects SET is_touched = 1 WHERE key = ?", (key,)).rowcount:
             return
@@ -121,11 +124,11 @@ class Comparison:
             self._sql.execute("DELETE FROM suspects WHERE key = ?", (key,))
 
     def _row(self, side: str, key: str) -> tuple[str | None, int]:
-        found = self._sql.execute(f"SELECT row, count FROM {side} WHERE key = ? AND count != 0", (key,)).fetchone()
-        return found or (None, 0)
+        stored = self._sql.execute(f"SELECT row, count FROM {side} WHERE key = ? AND count != 0", (key,)).fetchone()
+        return stored or (None, 0)
 
     def _text(self, row: Fields) -> str:
-        return to_json({name: _short(row.get(name)) for name in self._fields})
+        return to_json({name: _shortened(row.get(name)) for name in self._fields})
 
     def suspect(self) -> bool:
         """Record all rows that differ now as suspects, and return whether there are any. This ends the first step."""
@@ -133,18 +136,19 @@ class Comparison:
         return self._has_suspects
 
     def differences(self) -> Iterator[Difference]:
-        for key, is_touched, wanted, found, lacking in self._sql.execute(DIFFERENCES):
+        for key, is_touched, table_row, topic_row, lacking in self._sql.execute(DIFFERENCES):
             if is_touched:
                 yield Difference("changing", json.loads(key))
             elif lacking:
                 yield Difference("missing" if lacking > 0 else "extra", json.loads(key), count=abs(lacking))
             else:
-                left, right = json.loads(wanted), json.loads(found)
-                columns = tuple(name for name in left if to_json(left[name]) != to_json(right[name]))
+                table_fields = json.loads(table_row)
+                topic_fields = json.loads(topic_row)
+                columns = tuple(name for name in table_fields if to_json(table_fields[name]) != to_json(topic_fields[name]))
                 yield Difference("different", json.loads(key), columns)
 
 
-def _short(value: Any) -> Any:
+def _shortened(value: Any) -> Any:
     """Return the value, or its hash if it is long."""
     if value is None or isinstance(value, int | float):
         return value

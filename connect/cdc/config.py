@@ -52,9 +52,9 @@ def read_config(path: Path) -> Config:
 
 def config_of(found: Mapping[str, Any]) -> Config:
     """Validate the parsed settings of a capture, and return them as a `Config`. Raises CaptureError."""
-    known = {one.name: one for one in fields(Config)}
-    if unknown := sorted(found.keys() - known.keys()):
-        raise CaptureError(f"there is no setting {unknown[0]!r}; allowed are {', '.join(known)}")
+    settings = {setting.name: setting for setting in fields(Config)}
+    if unknown := sorted(found.keys() - settings.keys()):
+        raise CaptureError(f"there is no setting {unknown[0]!r}; allowed are {', '.join(settings)}")
     if missing := [name for name in ("name", "tables") if name not in found]:
         raise CaptureError(f"{missing[0]} is missing")
     if isinstance(found.get("topic_settings"), dict):
@@ -91,10 +91,10 @@ def _settings(table: Mapping[str, Any], prefix: str = "") -> Iterator[tuple[str,
 def _check_type(name: str, value: object) -> None:
     match name:
         case "tables" | "append_only_tables" | "incomplete_tables":
-            is_right, expected = isinstance(value, list) and all(isinstance(one, str) for one in value), "a list of texts"
+            is_right, expected = isinstance(value, list) and all(isinstance(pattern, str) for pattern in value), "a list of texts"
         case "topic_settings":
             is_right, expected = (
-                isinstance(value, dict) and all(isinstance(one, str) for one in value.values()),
+                isinstance(value, dict) and all(isinstance(setting_value, str) for setting_value in value.values()),
                 "a table of texts",
             )
         case "tombstones" | "truncates" | "recopy":

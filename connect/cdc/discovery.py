@@ -17,7 +17,8 @@ class Discovery:
     """
 
     def __init__(self, patterns: Sequence[str], observer: Observer | None) -> None:
-        self._patterns, self._observer = [pattern for pattern in patterns if "*" in pattern], observer
+        self._patterns = [pattern for pattern in patterns if "*" in pattern]
+        self._observer = observer
         self._search_at = 0.0
         self.streaming: Streaming | None = None
 
@@ -26,12 +27,13 @@ class Discovery:
 
         If `check` shows that this attempt would be refused, only notify the observer.
         """
-        streaming, started_at = self.streaming, time.monotonic()
+        streaming = self.streaming
+        started_at = time.monotonic()
         if streaming is None or not self._patterns or started_at < self._search_at:
             return
-        new = sorted(name for name in names() if name not in streaming.position.tables and matches(self._patterns, name))
-        refused = [one for one in check() if one.verdict == "refused"] if new else []
+        new_tables = sorted(name for name in names() if name not in streaming.position.tables and matches(self._patterns, name))
+        refused = [finding for finding in check() if finding.verdict == "refused"] if new_tables else []
         if refused and self._observer:
-            self._observer.on_notice(f"new table {new[0]} is not captured, and the next start will fail: {refused[0]}")
-        streaming.needs_copy |= bool(new and not refused)
+            self._observer.on_notice(f"new table {new_tables[0]} is not captured, and the next start will fail: {refused[0]}")
+        streaming.needs_copy |= bool(new_tables and not refused)
         self._search_at = started_at + REST * (time.monotonic() - started_at)

@@ -67,7 +67,7 @@ def topics_of(capture: str, full_names: Iterable[str], *, captured: Collection[s
 
 def key_schema(server: Server, table: Table) -> Schema:
     fields = _fields(table)
-    keys = [fields[place] for place in table.key_indexes]
+    keys = [fields[index] for index in table.key_indexes]
     return {"type": "struct", "fields": keys, "optional": False, "name": f"{server.topic(table)}.Key"}
 
 

@@ -26,7 +26,9 @@ class Table:
     """A captured table with one version of its columns and key."""
 
     def __init__(self, schema: str, name: str, columns: Sequence[Column], key: Sequence[str]) -> None:
-        self.schema, self.name, self.full_name = schema, name, f"{schema}.{name}"
+        self.schema = schema
+        self.name = name
+        self.full_name = f"{schema}.{name}"
         self.columns = tuple(columns)
         self.column_names = tuple(column.name for column in columns)
         self.key_columns = tuple(key)
@@ -34,7 +36,7 @@ class Table:
 
     def key_of(self, row: Row) -> Key:
         """Return the row's primary key as the database writes it. Key columns are never null, and always in the log."""
-        return tuple(str(row[place]) for place in self.key_indexes)
+        return tuple(str(row[index]) for index in self.key_indexes)
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,7 +81,8 @@ class Event:
 
 def events_of(table: Table, change: Change, *, tombstones: bool) -> Iterator[Event]:
     """Yield the events for one changed row. A change of its key becomes a deletion and a creation."""
-    old, new = change.old, change.new
+    old = change.old
+    new = change.new
     if new is None:
         assert old is not None, table.full_name
         yield from _deletion(table, old, None, tombstones=tombstones)
@@ -89,7 +92,10 @@ def events_of(table: Table, change: Change, *, tombstones: bool) -> Iterator[Eve
         yield Event(change.kind, key, None, new)
         return
     if UNCHANGED in new:  # with all columns in the log, the old row has the value
-        new = [was if value is UNCHANGED and was is not None else value for was, value in zip(old, new, strict=True)]
+        new = [
+            old_value if value is UNCHANGED and old_value is not None else value
+            for old_value, value in zip(old, new, strict=True)
+        ]
     old_key = table.key_of(old)
     if old_key == key:
         yield Event(change.kind, key, old, new)

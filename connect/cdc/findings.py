@@ -20,23 +20,25 @@ def refusals(found: list[Finding], table: str, sql: str = "") -> Iterator[None]:
 
 def name_findings(config: Config, tables: Sequence[str], columns: Mapping[str, Sequence[str]]) -> list[Finding]:
     """Return refusals for tables that would share a topic, and for columns that would share an Avro field."""
-    found: list[Finding] = []
-    first: dict[str, str] = {}
+    findings: list[Finding] = []
+    first_tables: dict[str, str] = {}
     for table in tables:
         topic = topic_of(config.name, table)
-        with refusals(found, table):
-            topics_of(config.name, [first[topic], table] if topic in first else [])
-        first.setdefault(topic, table)
+        with refusals(findings, table):
+            topics_of(config.name, [first_tables[topic], table] if topic in first_tables else [])
+        first_tables.setdefault(topic, table)
     if config.format == "avro":
         from quorumlog.connect.cdc.avro_format import check_field_names  # needs fastavro
 
         for table, names in columns.items():
-            with refusals(found, table):
+            with refusals(findings, table):
                 check_field_names(table, names)
-    return found
+    return findings
 
 
 def with_ok(tables: Sequence[str], found: Sequence[Finding]) -> list[Finding]:
     """Return the findings sorted by table, with an `ok` finding added for each table that has none."""
-    known = {one.table for one in found}
-    return sorted([*found, *(Finding(table, "ok") for table in tables if table not in known)], key=lambda one: one.table)
+    with_findings = {finding.table for finding in found}
+    return sorted(
+        [*found, *(Finding(table, "ok") for table in tables if table not in with_findings)], key=lambda finding: finding.table
+    )

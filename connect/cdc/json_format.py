@@ -37,8 +37,9 @@ class JsonWriter:
 
     def __init__(self, server: Server, table: Table, *, has_schema: bool) -> None:
         self._columns = [_column(column.kind, is_required=column.is_required) for column in table.columns]
-        self._key_converts = [self._columns[place][0] for place in table.key_indexes]
-        self._row, self._key = _template(table.column_names), _template(table.key_columns)
+        self._key_converts = [self._columns[index][0] for index in table.key_indexes]
+        self._row = _template(table.column_names)
+        self._key = _template(table.key_columns)
         self._key_start = self._value_start = self._end = ""
         if has_schema:
             self._key_start, self._value_start = (
@@ -65,11 +66,13 @@ class JsonWriter:
             common = self._source | origin.source()
             for name in address:
                 del common[name]
-            self._origin, self._origin_text = origin, to_json(common)[:-1]
+            self._origin = origin
+            self._origin_text = to_json(common)[:-1]
         before = "null" if event.before is None else self._struct(event.before, is_old=True)
         after = "null" if event.after is None else self._struct(event.after, is_old=False)
         if address is not self._address:
-            self._address, self._address_text = address, to_json(address)[1:]
+            self._address = address
+            self._address_text = to_json(address)[1:]
         source = f"{self._origin_text},{self._address_text}"
         now_ns = time.time_ns()
         times = f'"ts_ms":{now_ns // 1_000_000},"ts_us":{now_ns // 1000},"ts_ns":{now_ns}'
@@ -106,13 +109,13 @@ def _json_of(kind: Kind) -> Callable[[str], str]:
         case "string" if convert is str:
             return encode_basestring
         case "string":
-            return lambda text: "null" if (found := convert(text)) is None else encode_basestring(found)
+            return lambda text: "null" if (converted := convert(text)) is None else encode_basestring(converted)
         case "boolean":
             return lambda text: "true" if convert(text) else "false"
         case "float" | "double" if convert is float:
             return lambda text: text if text[-1].isdigit() else f'"{text}"'  # NaN and Infinity
         case "bytes":
-            return lambda text: "null" if (found := convert(text)) is None else f'"{b64encode(found).decode()}"'
+            return lambda text: "null" if (converted := convert(text)) is None else f'"{b64encode(converted).decode()}"'
         case _:
             return lambda text: to_json(convert(text))
 
@@ -138,9 +141,9 @@ def _named_numbers(value: Any) -> Any:
     """Return the value with NaN and the infinities replaced by their names, at any depth."""
     match value:
         case dict():
-            return {name: _named_numbers(one) for name, one in value.items()}
+            return {name: _named_numbers(member) for name, member in value.items()}
         case list():
-            return [_named_numbers(one) for one in value]
+            return [_named_numbers(item) for item in value]
         case float() if math.isnan(value):
             return "NaN"
         case float() if math.isinf(value):

@@ -73,9 +73,9 @@ class Position:
 
     def with_copied(self, table: str, lsn: int, last: Key | None) -> Self:
         """Return the position after the table was copied up to the key `last` (None: its end) from the snapshot at `lsn`."""
-        before = [part for part in self.tables.get(table, ()) if part.lsn != lsn]
+        earlier_parts = [part for part in self.tables.get(table, ()) if part.lsn != lsn]
         stale = {name: key for name, key in self.stale.items() if name != table}
-        return replace(self, tables={**self.tables, table: (*before, Part(lsn, last))}, stale=stale)
+        return replace(self, tables={**self.tables, table: (*earlier_parts, Part(lsn, last))}, stale=stale)
 
     def to_refresh(self) -> list[str]:
         """Return the stale tables whose rows must be published again while the stream runs."""
@@ -93,7 +93,7 @@ class Position:
         """Return the position advanced to `lsn`. A table loses its parts once the stream has passed all of them."""
         if any(part.lsn <= lsn for parts in self.tables.values() for part in parts):
             # All parts of a table, or none: without its neighbour, a part would have another range.
-            tables = {name: () if all(one.lsn <= lsn for one in parts) else parts for name, parts in self.tables.items()}
+            tables = {name: () if all(part.lsn <= lsn for part in parts) else parts for name, parts in self.tables.items()}
             return replace(self, lsn=lsn, token=token, partial=None, tables=tables)
         return replace(self, lsn=lsn, token=token, partial=None)
 
@@ -114,21 +114,21 @@ class Position:
     def to_json(self) -> bytes:
         tables = {name: [[lsn_text(part.lsn), part.last] for part in parts] for name, parts in self.tables.items()}
         partial = [lsn_text(self.partial[0]), self.partial[1]] if self.partial else None
-        found = {"lsn": lsn_text(self.lsn), "partial": partial, "tables": tables, "token": self.token, "log_id": self.log_id}
-        return json.dumps({**found, "catalog": self.catalog, "stale": self.stale}).encode()
+        stored = {"lsn": lsn_text(self.lsn), "partial": partial, "tables": tables, "token": self.token, "log_id": self.log_id}
+        return json.dumps({**stored, "catalog": self.catalog, "stale": self.stale}).encode()
 
     @classmethod
     def from_json(cls, text: bytes) -> Self:
         """Parse a position that `to_json` has written. Raises PositionError."""
         try:
-            found: Any = json.loads(text)
+            stored: Any = json.loads(text)
             tables = {
                 name: tuple(Part(lsn_of(lsn), None if last is None else tuple(last)) for lsn, last in parts)
-                for name, parts in found["tables"].items()
+                for name, parts in stored["tables"].items()
             }
-            partial = (lsn_of(found["partial"][0]), int(found["partial"][1])) if found["partial"] else None
-            token, log_id, catalog = (found.get(name, "") for name in ("token", "log_id", "catalog"))
-            stale = {name: tuple(key) for name, key in found.get("stale", {}).items()}
-            return cls(lsn_of(found["lsn"]), partial, tables, token, log_id, catalog, stale)
+            partial = (lsn_of(stored["partial"][0]), int(stored["partial"][1])) if stored["partial"] else None
+            token, log_id, catalog = (stored.get(name, "") for name in ("token", "log_id", "catalog"))
+            stale = {name: tuple(key) for name, key in stored.get("stale", {}).items()}
+            return cls(lsn_of(stored["lsn"]), partial, tables, token, log_id, catalog, stale)
         except (ValueError, KeyError, TypeError, AttributeError) as error:
             raise PositionError(f"{text[:200]!r} is not a position of a capture") from error

@@ -85,7 +85,9 @@ class Publisher:
 
         `topics` are checked at once, so that a wrong setting is found before the database keeps anything for the capture.
         """
-        self._settings, self._config, self._is_stopping = dict(settings), config, is_stopping
+        self._settings = dict(settings)
+        self._config = config
+        self._is_stopping = is_stopping
         self.position_topic = position_topic(config.name)
         self._refusal: Exception | None = None  # from a delivery report: why a topic has refused a record
         self._known: set[str] = set()
@@ -94,21 +96,21 @@ class Publisher:
         self._is_open = False  # a transaction has begun
         self._admin = AdminClient(self._settings, logger=SILENT)
         self._batch_bytes = min([batch_bytes, *self._examine(topics)])
-        own = {
+        overrides = {
             "transactional.id": self.position_topic,
             "transaction.timeout.ms": PATIENT_TRANSACTION_MS if is_patient else TRANSACTION_MS,
             "batch.size": self._batch_bytes,
             "on_delivery": self._on_delivery,
         }
-        self._producer = Producer({**SETTINGS, **own, **self._settings}, logger=SILENT)
+        self._producer = Producer({**SETTINGS, **overrides, **self._settings}, logger=SILENT)
 
     def _examine(self, topics: Collection[str]) -> list[int]:
         """Return the batch sizes that these topics accept, where known. Also validate the creation of missing topics."""
         resources = [ConfigResource(ConfigResource.Type.TOPIC, topic) for topic in topics]
         limits = []
-        for resource, found in (self._admin.describe_configs(resources, request_timeout=REQUEST_S) if topics else {}).items():
+        for resource, request in (self._admin.describe_configs(resources, request_timeout=REQUEST_S) if topics else {}).items():
             try:
-                values = self._result(found)
+                values = self._result(request)
                 limits.append(values[SIZE_SETTING].value)
                 self._known.add(resource.name)
                 if "compact" not in values["cleanup.policy"].value:
@@ -124,9 +126,9 @@ class Publisher:
         self._known.add(self.position_topic)
         self._wait(self._producer.init_transactions)
         # A node that does not know the topic yet must not be taken for a capture that has never run.
-        found = _last_record(self._settings, self._config.name, must_exist=True)
-        self._is_forgotten = found == b""
-        return _position_of(found, self._config.name)
+        record = _last_record(self._settings, self._config.name, must_exist=True)
+        self._is_forgotten = record == b""
+        return _position_of(record, self._config.name)
 
     def is_outdated(self, topic: str) -> bool:
         """Return whether the topic is left from a deleted capture, and a truncate event can empty it. Call `start` first."""
@@ -134,9 +136,9 @@ class Publisher:
 
     def _create(self, topic: str, partitions: int, config: Mapping[str, str], *, is_trial: bool = False) -> None:
         """Create the topic unless it exists. With `is_trial`, only validate the request."""
-        new = NewTopic(topic, partitions, self._config.replicas, config=dict(config))
+        new_topic = NewTopic(topic, partitions, self._config.replicas, config=dict(config))
         try:
-            self._result(self._admin.create_topics([new], request_timeout=REQUEST_S, validate_only=is_trial)[topic])
+            self._result(self._admin.create_topics([new_topic], request_timeout=REQUEST_S, validate_only=is_trial)[topic])
         except KafkaException as error:
             code = error.args[0].code()
             # The cluster's own default lacks nodes only while they start.
@@ -181,12 +183,12 @@ class Publisher:
             self._known.add(topic)
         if not self._is_open:
             self._begin()
-        more: dict[str, Any] = {"partition": 0} if key is None else {}
+        options: dict[str, Any] = {"partition": 0} if key is None else {}
         if headers:
-            more["headers"] = list(headers)
+            options["headers"] = list(headers)
         while True:
             try:
-                self._producer.produce(topic, value, key, **more)
+                self._producer.produce(topic, value, key, **options)
                 return
             except BufferError:
                 if (size := len(value or b"")) > QUEUE_BYTES:
@@ -235,7 +237,8 @@ class Publisher:
         """Remember the first permanent refusal of a record, as the error to raise later."""
         if error is None or self._refusal or error.code() not in REFUSALS:
             return
-        topic, size = message.topic() or "", len(message.key() or b"") + len(message.value() or b"")
+        topic = message.topic() or ""
+        size = len(message.key() or b"") + len(message.value() or b"")
         reason = f"topic {topic} refuses a record: {sentence(error)}"
         if error.code() not in TOO_LARGE:
             hint = "; a compacted topic needs a primary key, and `truncates = false`"
@@ -272,14 +275,14 @@ def _last_record(settings: Mapping[str, Any], name: str, *, must_exist: bool) ->
     partition = TopicPartition(position_topic(name), 0)
     try:
         with Reader(settings, {"logger": SILENT}, needed={"isolation.level": "read_committed"}) as reader:
-            found = last_records(reader, {partition: reader.span_of(partition)}, 1)
+            records = last_records(reader, {partition: reader.span_of(partition)}, 1)
     except Unavailable as error:
         raise ClusterError(str(error)) from error
     except KafkaException as error:
         if not must_exist and error.args[0].code() in UNKNOWN:
             return None
         raise _error_of(error) from error
-    return found[0].value() if found else None
+    return records[0].value() if records else None
 
 
 def position_topic(name: str) -> str:

@@ -29,9 +29,9 @@ Time = tuple[int, int, int]  # the sort key of an event: when it was sent (ns), 
 
 def from_json(data: bytes, _header: bytes | None, _subject: str) -> Any:
     """Decode a key or value in JSON, and return only its payload if it includes a schema."""
-    found = json.loads(data)
-    has_schema = isinstance(found, dict) and found.keys() == {"schema", "payload"} and isinstance(found["schema"], dict)
-    return found["payload"] if has_schema else found
+    decoded = json.loads(data)
+    has_schema = isinstance(decoded, dict) and decoded.keys() == {"schema", "payload"} and isinstance(decoded["schema"], dict)
+    return decoded["payload"] if has_schema else decoded
 
 
 def fields_of(row: Any) -> Fields | None:
@@ -43,7 +43,9 @@ class TableEvents:
     """A reader of the events in one table's topic. Each `read` continues after the previous one. Methods raise ClusterError."""
 
     def __init__(self, admin: Admin, topic: str, decode: Decode) -> None:
-        self._admin, self._topic, self._decode = admin, topic, decode
+        self._admin = admin
+        self._topic = topic
+        self._decode = decode
         self._offsets: dict[int, int] = {}
         self.unreadable = 0  # records that are no events
         self.first_unreadable = ""
@@ -82,7 +84,9 @@ class TableEvents:
             return
         with closing(sqlite3.connect("")) as spool:
             spool.execute("CREATE TABLE entries (sent INTEGER, committed INTEGER, ord INTEGER, entry BLOB)")
-            spool.executemany("INSERT INTO entries VALUES (?, ?, ?, ?)", ((*at, pickle.dumps(entry)) for at, entry in entries))
+            spool.executemany(
+                "INSERT INTO entries VALUES (?, ?, ?, ?)", ((*sort_key, pickle.dumps(entry)) for sort_key, entry in entries)
+            )
             for (entry,) in spool.execute("SELECT entry FROM entries ORDER BY sent, committed, ord, rowid"):
                 yield pickle.loads(entry)
 
@@ -91,12 +95,12 @@ class TableEvents:
         for partition, message in self._messages(ends):
             on_record()
             try:
-                at, entry = self._entry(message)
+                sort_key, entry = self._entry(message)
             except (ValueError, KeyError, TypeError) as error:
                 self.unreadable += 1
                 self.first_unreadable = self.first_unreadable or f"partition {partition}, offset {message.offset()}: {error!r}"
                 continue
-            latest[partition] = max(at, latest[partition])
+            latest[partition] = max(sort_key, latest[partition])
             yield latest[partition], entry
 
     def _entry(self, message: Any) -> tuple[Time, Entry]:
@@ -109,15 +113,20 @@ class TableEvents:
         if message.value() is None:
             return (0, 0, 0), Entry("d", key)
         event = decoded(message.value(), VALUE)
-        source, op = event["source"], event["op"]
-        at = int(event.get("ts_ns") or event["ts_ms"] * 10**6), int(source["ts_ms"]), int(source.get("ord", 0))
+        source = event["source"]
+        op = event["op"]
+        sort_key = int(event.get("ts_ns") or event["ts_ms"] * 10**6), int(source["ts_ms"]), int(source.get("ord", 0))
         is_moved = any(name == OLD_KEY for name, _ in headers)
         is_inexact = event.get("updateDescription") is not None and event["before"] is None  # MongoDB without images
-        return at, Entry(op, key, fields_of(event["before"]), fields_of(event["after"]), is_moved, is_inexact)
+        return sort_key, Entry(op, key, fields_of(event["before"]), fields_of(event["after"]), is_moved, is_inexact)
 
     def _messages(self, ends: Ends) -> Iterator[tuple[int, Message]]:
-        wanted = {TopicPartition(self._topic, one): Span(self._offsets.get(one, START), end) for one, end in ends.items() if end}
+        spans = {
+            TopicPartition(self._topic, partition): Span(self._offsets.get(partition, START), end)
+            for partition, end in ends.items()
+            if end
+        }
         servers = replace(self._admin.servers, tuning=())  # a property must not change what is compared
         with self._translated(), Reader(servers, SETTINGS, needed={"isolation.level": "read_committed"}) as reader:
-            yield from ((message.partition() or 0, message) for message in reader.read(wanted, QUIET_S))
+            yield from ((message.partition() or 0, message) for message in reader.read(spans, QUIET_S))
         self._offsets.update(ends)

@@ -149,5 +149,5 @@ def still_captured(stored: Position, patterns: Sequence[str], existing: Collecti
     This is for logs that have the changes of all tables. A dropped table stays: its last changes may not be published yet.
     """
     kept = {name for name in stored.tables if name in existing or (matches(patterns, name) and stored.is_copied(name))}
-    gone = stored.tables.keys() - kept  # if one of them returns, its topic has rows that were deleted meanwhile
-    return stored.without(gone).with_stale(sorted(gone))
+    removed = stored.tables.keys() - kept  # if one of them returns, its topic has rows that were deleted meanwhile
+    return stored.without(removed).with_stale(sorted(removed))

@@ -27,14 +27,20 @@ class Streaming:
         self.commit_us: int | None = None  # when the last transaction was committed
         self.is_in_transaction = False
         self.needs_copy = False  # a table is new, or has other rows than its log says: this run must end
-        self._is_up_to, self._send, self._tombstones, self._truncates = is_up_to, send, tombstones, truncates
+        self._is_up_to = is_up_to
+        self._send = send
+        self._tombstones = tombstones
+        self._truncates = truncates
         self._commit_lsn = 0
         self._origin = Origin(0, {})
         self._seen = self._skipped = 0  # changes of this transaction: seen so far, and published before a restart
 
     def on_begin(self, commit_lsn: int, origin: Origin) -> None:
         """Begin a transaction of the database. Copies with an address greater than `commit_lsn` already contain it."""
-        self._commit_lsn, self._origin, self._seen, self.is_in_transaction = commit_lsn, origin, 0, True
+        self._commit_lsn = commit_lsn
+        self._origin = origin
+        self._seen = 0
+        self.is_in_transaction = True
         partial = self.position.partial
         self._skipped = partial[1] if partial and partial[0] == commit_lsn else 0
 
@@ -42,24 +48,24 @@ class Streaming:
         """Return whether the table is captured, and its copy may lack changes of the current transaction."""
         return table in self.position.tables and not self.position.is_all_in_copy(table, self._commit_lsn)
 
-    def _is_next(self) -> bool:
+    def _count_if_new(self) -> bool:
         """Count a change of this transaction, and return whether it is new: not published before a restart."""
         self._seen += 1
         return self._seen > self._skipped
 
     def on_change(self, table: Table, change: Change, address: Address) -> None:
         """Send the events for a changed row, unless the copy contains the change or an earlier run has published it."""
-        if not self._is_next():
+        if not self._count_if_new():
             return
         self.changes += 1
         parts = self.position.tables.get(table.full_name)
-        for one in self._not_copied(table, change) if parts else (change,):
-            for event in events_of(table, one, tombstones=self._tombstones):
+        for uncopied in self._not_copied(table, change) if parts else (change,):
+            for event in events_of(table, uncopied, tombstones=self._tombstones):
                 self._send(table, event, self._origin, address)
 
     def on_ignored(self) -> None:
         """Count a change that is not published, so that a partial position still matches the transaction after a restart."""
-        self.changes += self._is_next()
+        self.changes += self._count_if_new()
 
     def on_refreshed(self, table: Table, rows: Sequence[Row], origin: Origin, address: Address, *, is_last: bool) -> None:
         """Send rows of a stale table again, and record how far its refresh has come.
@@ -77,13 +83,13 @@ class Streaming:
 
         A changed key is a deletion and a creation, which may lie in different parts of the copy.
         """
-        old = None if change.old is None else table.key_of(change.old)
-        new = None if change.new is None else table.key_of(change.new)
-        if old is None or new is None or old == new:
-            if not self._is_in_copy(table, new or old or ()):
+        old_key = None if change.old is None else table.key_of(change.old)
+        new_key = None if change.new is None else table.key_of(change.new)
+        if old_key is None or new_key is None or old_key == new_key:
+            if not self._is_in_copy(table, new_key or old_key or ()):
                 yield change
             return
-        match self._is_in_copy(table, old), self._is_in_copy(table, new):
+        match self._is_in_copy(table, old_key), self._is_in_copy(table, new_key):
             case False, False:
                 yield change
             case False, True:
@@ -95,8 +101,8 @@ class Streaming:
 
     def _is_in_copy(self, table: Table, key: Key) -> bool:
         def is_up_to(first: Key, last: Key) -> bool:
-            if all(table.columns[place].kind.convert is int for place in table.key_indexes):
-                return [int(one) for one in first] <= [int(one) for one in last]
+            if all(table.columns[index].kind.convert is int for index in table.key_indexes):
+                return [int(value) for value in first] <= [int(value) for value in last]
             return self._is_up_to(table, first, last)  # only the database knows the order of texts
 
         return self.position.is_in_copy(table.full_name, self._commit_lsn, key, is_up_to)
@@ -106,7 +112,7 @@ class Streaming:
 
         With `is_refilled`, the tables have got other rows, which are not in the log, so they are copied again.
         """
-        if self._is_next():
+        if self._count_if_new():
             for table in tables:
                 self._truncate(table, address, is_refilled=is_refilled)
 
@@ -126,7 +132,8 @@ class Streaming:
         emptied = [name for name, parts in self.position.tables.items() if any(part.lsn == NEVER for part in parts)]
         self.needs_copy |= bool(emptied)
         self.position = (self.position.without(emptied) if emptied else self.position).at(end_lsn, token)
-        self.commit_us, self.is_in_transaction = self._origin.timestamp_us, False
+        self.commit_us = self._origin.timestamp_us
+        self.is_in_transaction = False
 
     def partial_position(self) -> Position:
         """Return a position within the current transaction, from which a restart sends only the remaining changes."""

@@ -69,12 +69,12 @@ def zoned_timestamp(text: str, digits: int) -> str:
 
 def zoned_time(text: str) -> str:
     """Convert a time with a zone to UTC: `12:34:56.5+02` becomes `10:34:56.5Z`."""
-    found = ZONE.search(text)
-    assert found, text
-    sign, *parts = found.groups()
+    zone = ZONE.search(text)
+    assert zone, text
+    sign, *parts = zone.groups()
     hours, minutes, seconds = (int(part or 0) for part in parts)
     shift_us = (hours * 3600 + minutes * 60 + seconds) * SECOND_US * (-1 if sign == "-" else 1)
-    utc = datetime.min + timedelta(microseconds=(time_us(text[: found.start()]) - shift_us) % DAY_US)
+    utc = datetime.min + timedelta(microseconds=(time_us(text[: zone.start()]) - shift_us) % DAY_US)
     return f"{utc:%H:%M:%S.%f}".rstrip("0").removesuffix(".") + "Z"
 
 
@@ -85,9 +85,9 @@ def interval_us(text: str) -> int:
     """
     if text in INFINITE_MS:
         return INT64_MAX if text == "infinity" else -INT64_MAX - 1
-    found = INTERVAL.fullmatch(text)
-    assert found, text
-    years, months, days, sign, hours, minutes, seconds = found.groups()
+    interval = INTERVAL.fullmatch(text)
+    assert interval, text
+    years, months, days, sign, hours, minutes, seconds = interval.groups()
     days_us = (int(years or 0) * 12 + int(months or 0)) * MONTH_US + int(days or 0) * DAY_US
     us = time_us(f"{hours}:{minutes}:{seconds}") if hours else 0
     return max(-INT64_MAX - 1, min(INT64_MAX, days_us + (-us if sign == "-" else us)))

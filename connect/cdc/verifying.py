@@ -57,7 +57,10 @@ class Verifier:
     """
 
     def __init__(self, config: Config, admin: Admin, source: Source, on_progress: OnProgress) -> None:
-        self._config, self._admin, self._source, self._on_progress = config, admin, source, on_progress
+        self._config = config
+        self._admin = admin
+        self._source = source
+        self._on_progress = on_progress
         self._settings = settings_for(admin.servers, CLIENT_ID)
         self._format, self._decode = _codec(config)
         self._done = 0
@@ -68,14 +71,16 @@ class Verifier:
         names = [table.full_name for table in tables]
         topics_of(self._config.name, names)
         wanted = set(selected(patterns, names, f"capture {self._config.name}") if patterns else names)
-        for table in (one for one in tables if one.full_name in wanted):
+        for table in (listed for listed in tables if listed.full_name in wanted):
             for _ in range(ROUNDS_MAX):
-                if not (result := self._verify(table)).changing or result.verdict == "different":
+                result = self._verify(table)
+                if not result.changing or result.verdict == "different":
                     break
             yield result
 
     def _verify(self, listed: Listed) -> Result:
-        name, topic = listed.full_name, topic_of(self._config.name, listed.full_name)
+        name = listed.full_name
+        topic = topic_of(self._config.name, listed.full_name)
         position = last_position(self._settings, self._config.name)
         if position is None or not position.is_copied(name):
             return Result(name, topic, "not compared", remark="the capture has not copied it yet")
@@ -87,11 +92,13 @@ class Verifier:
             raise CaptureError(f"cannot keep the rows of {name} in a temporary file (see TMPDIR): {error}") from error
 
     def _compare(self, listed: Listed, topic: str, position: Position, reader: TableEvents) -> Result:
-        name, ends = listed.full_name, reader.ends()
+        name = listed.full_name
+        ends = reader.ends()
         table, rows = self._source.scan(name, position)
         encoded = _Rows(self._source, table, self._format, self._decode)
         with closing(rows), closing(Comparison(encoded.fields, encoded.unavailable)) as comparison:
-            count, of_all = 0, f" of about {listed.rows}" if listed.rows > 0 else ""
+            count = 0
+            of_all = f" of about {listed.rows}" if listed.rows > 0 else ""
             for count, row in enumerate(rows, 1):
                 comparison.add_row(encoded.key(row), encoded.row(row))
                 self._count(lambda: f"{name}: {count}{of_all} rows read")  # noqa: B023
@@ -112,11 +119,11 @@ class Verifier:
                     comparison.apply(entry)
             return _result(name, topic, count, comparison, reader, state)
 
-    def _count(self, doing: Callable[[], str]) -> None:
+    def _count(self, describe: Callable[[], str]) -> None:
         """Count one row or event, and report the progress after each thousand."""
         self._done += 1
         if self._done % 1000 == 0:
-            self._on_progress(doing(), self._done)
+            self._on_progress(describe(), self._done)
 
     def _wait_for_capture(self, name: str) -> str:
         """Wait until the capture has published what is committed now. Return `current`, or else `stopped` or `stuck`."""
@@ -124,12 +131,14 @@ class Verifier:
         if self._source.status(position).state not in RUNNING:
             return "stopped"
         self._on_progress(f"{name}: waiting until the capture has published the latest changes", 0)
-        end, moved_at = self._source.log_end(), time.monotonic()
+        end = self._source.log_end()
+        moved_at = time.monotonic()
         while position is None or position.lsn < end or not position.is_copied(name) or name in position.stale:
             if time.monotonic() - moved_at > STILL_S:
                 return "stuck"
             time.sleep(POLL_S)
-            before, position = position, last_position(self._settings, self._config.name)
+            before = position
+            position = last_position(self._settings, self._config.name)
             moved_at = moved_at if position == before else time.monotonic()
         return "current"
 
@@ -138,14 +147,16 @@ class _Rows:
     """Converts a table's rows to the fields that a consumer would decode from their events."""
 
     def __init__(self, source: Source, table: Table, encoding: Format, decode: Decode) -> None:
-        self._table, self._writer, self._decode = table, source.writer(table, encoding), decode
-        named = source.server.source(table)
-        lacking = [one for one in source.server.fields if not one["optional"] and named[one["field"]] is None]
-        self._origin = Origin(0, {one["field"]: "" if one["type"] == "string" else 0 for one in lacking})
-        marks = self.row(("", "{}", None) if source.server.connector == "mongodb" else [UNCHANGED] * len(table.columns))
-        self.fields = list(marks)
-        places = [place for place, column in enumerate(table.columns) if column.kind.unavailable is not None]
-        self.unavailable = {self.fields[place]: marks[self.fields[place]] for place in places}
+        self._table = table
+        self._writer = source.writer(table, encoding)
+        self._decode = decode
+        source_fields = source.server.source(table)
+        lacking = [field for field in source.server.fields if not field["optional"] and source_fields[field["field"]] is None]
+        self._origin = Origin(0, {field["field"]: "" if field["type"] == "string" else 0 for field in lacking})
+        placeholders = self.row(("", "{}", None) if source.server.connector == "mongodb" else [UNCHANGED] * len(table.columns))
+        self.fields = list(placeholders)
+        indexes = [index for index, column in enumerate(table.columns) if column.kind.unavailable is not None]
+        self.unavailable = {self.fields[index]: placeholders[self.fields[index]] for index in indexes}
 
     def key(self, row: Row) -> Fields | None:
         return dict(self._decode(self._writer.key(self._table.key_of(row)), None, "")) if self._table.key_columns else None
@@ -169,7 +180,8 @@ def _codec(config: Config) -> tuple[Format, Decode]:
 
 def _result(table: str, topic: str, rows: int, comparison: Comparison, reader: TableEvents, state: str) -> Result:
     """Summarize a comparison as a `Result`. `state` is that of the capture: `current`, `stopped` or `stuck`."""
-    counts, examples = Counter[str](), list[Difference]()
+    counts = Counter[str]()
+    examples = list[Difference]()
     for difference in comparison.differences():
         counts[difference.problem] += difference.count
         if len(examples) < EXAMPLES_MAX and difference.problem != "changing":

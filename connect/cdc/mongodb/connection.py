@@ -51,8 +51,8 @@ class Connection:
     def run(self, database: str, command: Document) -> Document:
         with _errors():
             reply = self._client[database].command(dict(command), session=self._session, codec_options=RAW)
-            found: Document = _decoded(reply)
-        return found
+            decoded: Document = _decoded(reply)
+        return decoded
 
     def close(self) -> None:
         self._session.end_session()
@@ -65,19 +65,19 @@ def _decoded(value: Any) -> Any:
     The driver would turn each object with `$ref` and `$id` into a DBRef, which has its fields in another order.
     """
     if isinstance(value, list):
-        return [_decoded(one) for one in value]
+        return [_decoded(item) for item in value]
     if not isinstance(value, RawBSONDocument):
         return value
     data = bytes(value.raw)
-    return {name: _decoded(one) for name, one in value.items()} if b"$ref\0" in data else bson.decode(data, CODEC)
+    return {name: _decoded(member) for name, member in value.items()} if b"$ref\0" in data else bson.decode(data, CODEC)
 
 
 def next_batch(connection: Connection, cursor: Document, **options: object) -> Document:
     """Fetch a cursor's next batch with `getMore`, and return the cursor document of the reply."""
     database, _, collection = cursor["ns"].partition(".")
     command = {"getMore": Int64(cursor["id"]), "collection": collection, "batchSize": BATCH_DOCUMENTS, **options}
-    found: Document = connection.run(database, command)["cursor"]
-    return found
+    next_cursor: Document = connection.run(database, command)["cursor"]
+    return next_cursor
 
 
 def results(connection: Connection, database: str, command: Document) -> Iterator[Document]:

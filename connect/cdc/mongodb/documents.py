@@ -65,9 +65,9 @@ def _by_value(value: object) -> object:
     """
     match value:
         case dict():
-            return {name: _by_value(one) for name, one in value.items()}
+            return {name: _by_value(member) for name, member in value.items()}
         case list():
-            return [_by_value(one) for one in value]
+            return [_by_value(item) for item in value]
         case float() | Decimal128():
             exact = value.to_decimal() if isinstance(value, Decimal128) else Decimal(value)
             if exact.is_nan():
@@ -95,7 +95,8 @@ def relaxed(value: object, separators: tuple[str, str] | None = None) -> str:
 
 def _description(update: Document) -> str:
     truncated = [{"field": array["field"], "size": array["newSize"]} for array in update["truncatedArrays"]]
-    removed, updated = update["removedFields"], relaxed(update["updatedFields"])
+    removed = update["removedFields"]
+    updated = relaxed(update["updatedFields"])
     return to_json({"removedFields": removed or None, "updatedFields": updated, "truncatedArrays": truncated or None})
 
 

@@ -18,7 +18,9 @@ IS_OVER = {"$lt": ["$until", "$$NOW"]}  # also without a document
 
 class Lease:
     def __init__(self, connection: Connection, name: str) -> None:
-        self._connection, self._name, self._owner = connection, name, uuid4().hex
+        self._connection = connection
+        self._name = name
+        self._owner = uuid4().hex
         self._is_ours = False
 
     def take(self) -> bool:
@@ -26,8 +28,8 @@ class Lease:
         ours = {"_id": self._name, "owner": self._owner, "until": {"$add": ["$$NOW", LEASE_MS]}}
         is_free = {"$or": [IS_OVER, {"$eq": ["$owner", self._owner]}]}
         update = [{"$replaceWith": {"$cond": [is_free, ours, "$$ROOT"]}}]
-        found = self._change(query={"_id": self._name}, update=update, upsert=True, new=True)
-        self._is_ours = found["value"]["owner"] == self._owner
+        reply = self._change(query={"_id": self._name}, update=update, upsert=True, new=True)
+        self._is_ours = reply["value"]["owner"] == self._owner
         return self._is_ours
 
     def check(self) -> None:

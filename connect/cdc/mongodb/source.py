@@ -28,7 +28,9 @@ INTERNAL = ("admin", "config", "local", lease.DATABASE)
 
 class MongoSource:
     def __init__(self, config: Config, observer: Observer | None = None) -> None:
-        self._config, self._patterns, self._by_value = config, config.tables, True
+        self._config = config
+        self._patterns = config.tables
+        self._by_value = True
         self._connection = Connection(config.database)
         self._lease = lease.Lease(self._connection, config.name)
         self._collations: dict[str, Document | None] = {}  # of the captured collections
@@ -36,38 +38,39 @@ class MongoSource:
         self.server = server_of(config.name)
 
     def check(self) -> list[Finding]:
-        found: list[Finding] = []
-        collections, names = {}, []
-        with refusals(found, ""):
+        findings: list[Finding] = []
+        collections = {}
+        names = []
+        with refusals(findings, ""):
             check_server(self._connection.run("admin", {"hello": 1}))
             collections = dict(self._collections())
             with closing(Cursor(self._connection, Position(self.log_end()))) as cursor:
                 cursor.read(0.0)
             self._lease.check()
-        for pattern in self._patterns if collections or not found else ():
-            with refusals(found, pattern):
+        for pattern in self._patterns if collections or not findings else ():
+            with refusals(findings, pattern):
                 names += [name for name in selected([pattern], sorted(collections), "the replica set") if name not in names]
         for table in map(table_of, names):
-            with refusals(found, table.full_name):
+            with refusals(findings, table.full_name):
                 self._connection.run(table.schema, {"count": table.name})
             if not collections[table.full_name].get(IMAGES, {}).get("enabled"):
                 command = f"{{collMod: {json.dumps(table.name)}, {IMAGES}: {{enabled: true}}}}"
                 reason = f"without {IMAGES}, an update has the document as it is when the capture reads it"
-                found.append(
+                findings.append(
                     Finding(
                         table.full_name, "warning", reason, f"db.getSiblingDB({json.dumps(table.schema)}).runCommand({command});"
                     )
                 )
-        return with_ok(names, [*found, *name_findings(self._config, names, {})])
+        return with_ok(names, [*findings, *name_findings(self._config, names, {})])
 
     def take_turn(self) -> bool:
         return self._lease.take()
 
     def tables(self) -> list[Listed]:
         check_server(self._connection.run("admin", {"hello": 1}))
-        found = dict(self._collections())
+        collections = dict(self._collections())
         self._collations = {
-            name: found[name].get("collation") for name in selected(self._patterns, sorted(found), "the replica set")
+            name: collections[name].get("collation") for name in selected(self._patterns, sorted(collections), "the replica set")
         }
         return [
             Listed(table.full_name, has_key=True, rows=int(self._connection.run(table.schema, {"count": table.name})["n"]))
@@ -77,10 +80,10 @@ class MongoSource:
     def _collections(self) -> Iterator[tuple[str, Document]]:
         """Yield the full name and the options of each user collection. Views and time series have no change streams."""
         databases = self._connection.run("admin", {"listDatabases": 1, "nameOnly": True})["databases"]
-        for database in (one["name"] for one in databases if one["name"] not in INTERNAL):
-            for one in results(self._connection, database, {"listCollections": 1, "filter": {"type": "collection"}}):
-                if not one["name"].startswith("system."):
-                    yield f"{database}.{one['name']}", one["options"]
+        for database in (entry["name"] for entry in databases if entry["name"] not in INTERNAL):
+            for collection in results(self._connection, database, {"listCollections": 1, "filter": {"type": "collection"}}):
+                if not collection["name"].startswith("system."):
+                    yield f"{database}.{collection['name']}", collection["options"]
 
     def start(self, stored: Position | None, store: Store) -> Position:
         if stored is None:
@@ -106,7 +109,7 @@ class MongoSource:
         A new replica set would accept any earlier time as a position.
         """
         command = {"listCollections": 1, "filter": {"name": lease.COLLECTION}}
-        return next((one["info"]["uuid"].hex() for one in results(self._connection, lease.DATABASE, command)), "")
+        return next((collection["info"]["uuid"].hex() for collection in results(self._connection, lease.DATABASE, command)), "")
 
     def snapshot(self) -> "MongoSnapshot":
         return MongoSnapshot(self._connection, self.log_end() + 1, by_value=self._by_value)
@@ -117,9 +120,12 @@ class MongoSource:
         They are not read at one cluster time, because a snapshot lasts only for minutes. The index on `_id` has each document
         once.
         """
-        table, by_value = table_of(full_name), stored.catalog == IDS_BY_VALUE
+        table = table_of(full_name)
+        by_value = stored.catalog == IDS_BY_VALUE
         command = {"find": table.name, "sort": {"_id": 1}, "readConcern": {"level": "majority"}}
-        return table, (row_of(one["_id"], one, by_value=by_value) for one in results(self._connection, table.schema, command))
+        return table, (
+            row_of(document["_id"], document, by_value=by_value) for document in results(self._connection, table.schema, command)
+        )
 
     def writer(self, table: Table, encoding: Format) -> DocumentWriter:
         return DocumentWriter(self.server, table, encoding)
@@ -135,7 +141,8 @@ class MongoSource:
         return ChangeStream(self._connection, streaming)
 
     def is_up_to(self, table: Table, key: Key, last: Key) -> bool:
-        left, right = id_of(key), id_of(last)
+        left = id_of(key)
+        right = id_of(last)
         if type(left) is type(right) and isinstance(left, int | ObjectId):
             return bool(left <= right)
         pipeline = [{"$documents": [{}]}, {"$project": {"is_up_to": {"$lte": [{"$literal": left}, {"$literal": right}]}}}]
@@ -179,7 +186,9 @@ class MongoSnapshot:
     """
 
     def __init__(self, connection: Connection, lsn: int, *, by_value: bool) -> None:
-        self._connection, self.lsn, self._by_value = connection, lsn, by_value
+        self._connection = connection
+        self.lsn = lsn
+        self._by_value = by_value
         self.address: Address = {"ord": -1}
 
     def read(self, full_name: str, after: Key | None) -> tuple[Table, Rows]:

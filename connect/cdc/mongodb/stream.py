@@ -55,7 +55,8 @@ class ChangeStream:
     """The `Stream` for MongoDB, which passes each change event to a `Streaming` as a transaction of its own."""
 
     def __init__(self, connection: Connection, streaming: Streaming) -> None:
-        self._connection, self._streaming = connection, streaming
+        self._connection = connection
+        self._streaming = streaming
         self._tables = {name: table_of(name) for name in streaming.position.tables}
         self._by_value = streaming.position.catalog == IDS_BY_VALUE
         self._cursor = Cursor(connection, streaming.position)
@@ -78,7 +79,9 @@ class ChangeStream:
         return True
 
     def _on_event(self, event: Document) -> None:
-        streaming, lsn, address = self._streaming, lsn_of(event["clusterTime"]), {"ord": event["clusterTime"].inc}
+        streaming = self._streaming
+        lsn = lsn_of(event["clusterTime"])
+        address = {"ord": event["clusterTime"].inc}
         streaming.on_begin(lsn, _origin(event))
         if streaming.needs(name := _full_name(event.get("ns", {}))):
             if kind := KINDS.get(event["operationType"]):
@@ -115,7 +118,8 @@ def _full_name(name: Document) -> str:
 
 
 def _origin(event: Document) -> Origin:
-    wall_ms, session = int(DatetimeMS(event["wallTime"])), event.get("lsid")
+    wall_ms = int(DatetimeMS(event["wallTime"]))
+    session = event.get("lsid")
     return Origin(
         1000 * wall_ms, {"lsid": session and relaxed(session), "txnNumber": event.get("txnNumber"), "wallTime": wall_ms}
     )

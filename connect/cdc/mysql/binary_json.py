@@ -40,7 +40,9 @@ def _value(code: int, data: bytes, start: int) -> str:
 def _container(code: int, data: bytes, start: int) -> str:
     letter, width = ("I", 4) if code in LARGE else ("H", 2)
     [count] = unpack_from(f"<{letter}", data, start)
-    entry, keys, values = start + 2 * width, [], []
+    entry = start + 2 * width
+    keys = []
+    values = []
     for _ in range(count if code in OBJECTS else 0):
         offset, size = unpack_from(f"<{letter}H", data, entry)
         keys.append(encode_basestring(data[start + offset : start + offset + size].decode(errors="replace")))

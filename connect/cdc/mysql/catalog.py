@@ -46,7 +46,8 @@ class Catalog:
     """A reader of the server's current tables, columns and character sets. It uses the connection of its owner."""
 
     def __init__(self, connection: Connection) -> None:
-        self._connection, self.is_mariadb = connection, connection.is_mariadb
+        self._connection = connection
+        self.is_mariadb = connection.is_mariadb
         self._decoders: dict[int, Decode] = {}
         self.listed_columns: dict[tuple[str, str], Sequence[Definition]] = {}  # as `listed` has found them
         self.listed_keys: dict[tuple[str, str], Sequence[str]] = {}
@@ -60,15 +61,15 @@ class Catalog:
 
         Also fills `listed_columns` and `listed_keys`. Raises CaptureError for a table that cannot be captured.
         """
-        found = {}
+        tables = {}
         for database, name, kind, engine, rows in self.selected(patterns):
             full_name = f"{database}.{name}"
             if (kind, engine) != ("BASE TABLE", "InnoDB"):
                 raise CaptureError(f"{full_name} has type {kind} and engine {engine}; only a BASE TABLE of InnoDB is captured")
             self.listed_columns[database, name], key = self.describe(database, name)
             self.listed_keys[database, name] = key
-            found[database, name] = Listed(full_name, bool(key), int(rows or -1))
-        return found
+            tables[database, name] = Listed(full_name, bool(key), int(rows or -1))
+        return tables
 
     def names(self) -> list[str]:
         """Return the full names of all user tables. The server need not open the tables for this."""
@@ -118,8 +119,8 @@ class Catalog:
         """
 
         def by_server(data: bytes) -> str:
-            found = self._connection.value(f"CONVERT(CONVERT(X'{data.hex()}' USING {charset}) USING utf8mb4)")
-            return data.decode("ascii", "replace") if found is None else str(found)  # a statement can have binary values
+            converted = self._connection.value(f"CONVERT(CONVERT(X'{data.hex()}' USING {charset}) USING utf8mb4)")
+            return data.decode("ascii", "replace") if converted is None else str(converted)  # a statement can have binary values
 
         if charset in UTF8:
             return utf8
@@ -129,7 +130,7 @@ class Catalog:
             return lambda data: data.decode(codec, "replace")
         if is_one_byte:
             columns = (f"CONVERT(CONVERT(X'{byte:02x}' USING {charset}) USING utf8mb4)" for byte in range(256))
-            characters = "".join(one or "?" for one in self._connection.run(f"SELECT {', '.join(columns)}")[0])
+            characters = "".join(character or "?" for character in self._connection.run(f"SELECT {', '.join(columns)}")[0])
             return lambda data: data.decode("latin-1").translate(characters)
         part = re.compile(b"(?:%s|.){1,%d}" % (CHARACTERS.get(charset, rb"[\x81-\xfe]."), CHARACTERS_MAX), re.DOTALL)
         return lambda data: "".join(map(by_server, part.findall(data)))
@@ -155,6 +156,6 @@ def _definition(table: str, row: Sequence[Any]) -> Definition:
         is_unsigned="unsigned" in full_type,
         precision=int(precision or 0),
         scale=int(scale or 0),
-        labels=tuple(re.sub(r"''|\\[\\nr0]", lambda found: ESCAPES[found[0]], label) for label in LABEL.findall(full_type)),
+        labels=tuple(re.sub(r"''|\\[\\nr0]", lambda escape: ESCAPES[escape[0]], label) for label in LABEL.findall(full_type)),
         collation=collation or "",
     )

@@ -22,14 +22,15 @@ def rows(cells: Sequence[Cell], data: bytes) -> Iterator[list[str | None]]:
 
     Each row has a bit for each column, which is set for null, and then the other values.
     """
-    start, null_bytes = 0, (len(cells) + 7) // 8
+    start = 0
+    null_bytes = (len(cells) + 7) // 8
     while start < len(data):
         nulls = int.from_bytes(data[start : start + null_bytes], "little")
         start += null_bytes
         row: list[str | None] = [None] * len(cells)
-        for place, cell in enumerate(cells):
-            if not nulls >> place & 1:
-                row[place], start = cell(data, start)
+        for index, cell in enumerate(cells):
+            if not nulls >> index & 1:
+                row[index], start = cell(data, start)
         yield row
     assert start == len(data), (start, len(data))
 
@@ -85,7 +86,7 @@ def one_of(size: int, labels: Sequence[str]) -> Cell:
 
 def some_of(size: int, labels: Sequence[str]) -> Cell:
     """Return the reader for a SET column, which stores one bit for each label."""
-    return fixed(size, lambda data: ",".join(label for place, label in enumerate(labels) if data[place // 8] >> place % 8 & 1))
+    return fixed(size, lambda data: ",".join(label for index, label in enumerate(labels) if data[index // 8] >> index % 8 & 1))
 
 
 def decimal(precision: int, scale: int) -> Cell:

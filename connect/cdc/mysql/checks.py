@@ -24,37 +24,37 @@ def findings(connection: Connection, catalog: Catalog, config: Config) -> list[F
     """Check the server's settings, the user's privileges and each table, and return the findings."""
     user = quoted(*connection.value("CURRENT_USER()").rsplit("@", 1)).replace("`.`", "`@`")
     settings = dict(connection.run("SHOW GLOBAL VARIABLES"))
-    found = list(_settings(settings, is_mariadb=connection.is_mariadb))
+    results = list(_settings(settings, is_mariadb=connection.is_mariadb))
     logged = "", ""
     if settings["log_bin"] == "ON" and settings.get("gtid_mode", "ON") == "ON":
-        with refusals(found, "", f"GRANT REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO {user};"):
+        with refusals(results, "", f"GRANT REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO {user};"):
             _, _, only, ignored = connection.log_status()
             logged = only, ignored
             with closing(Dump(config.database, connection.committed())) as dump:
                 dump.read(SILENCE_S)
     if not connection.is_mariadb:
-        found += _locks([grant for (grant,) in connection.run("SHOW GRANTS")], user)
+        results += _locks([grant for (grant,) in connection.run("SHOW GRANTS")], user)
     if any(logged):
         reason = "with binlog_do_db or binlog_ignore_db, the log lacks TRUNCATE and other DDL of sessions in other databases"
-        found.append(Finding("", "warning", reason))
+        results.append(Finding("", "warning", reason))
     columns: dict[str, list[str]] = {}
     names = []
     tables: dict[tuple[str, str], Any] = {}
     for pattern in config.tables:
-        with refusals(found, pattern):
+        with refusals(results, pattern):
             tables |= {row[:2]: row for row in catalog.selected([pattern])}
-            found += _hidden_tables(connection, pattern, user)
+            results += _hidden_tables(connection, pattern, user)
     for database, name, kind, engine, _ in tables.values():
         names.append(full_name := f"{database}.{name}")
-        found += _storage(full_name, quoted(database, name), kind, engine)
-        with refusals(found, full_name):
+        results += _storage(full_name, quoted(database, name), kind, engine)
+        with refusals(results, full_name):
             check_filters([database], only=logged[0], ignored=logged[1])
-        with refusals(found, full_name):
+        with refusals(results, full_name):
             columns[full_name] = [column.name for column in catalog.describe(database, name)[0]]
-        with refusals(found, full_name, f"GRANT SELECT ON {quoted(database, name)} TO {user};"):
+        with refusals(results, full_name, f"GRANT SELECT ON {quoted(database, name)} TO {user};"):
             connection.run(f"SELECT * FROM {quoted(database, name)} LIMIT 0")
-            found += _cascades(connection, database, name, settings)
-    return with_ok(names, [*found, *name_findings(config, names, columns)])
+            results += _cascades(connection, database, name, settings)
+    return with_ok(names, [*results, *name_findings(config, names, columns)])
 
 
 def _settings(settings: dict[str, str], *, is_mariadb: bool) -> Iterator[Finding]:

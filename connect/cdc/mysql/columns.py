@@ -70,7 +70,7 @@ class Definition:
             case "enum":
                 return str(self.labels.index(text) + 1 if text in self.labels else 0)
             case "set":
-                return str(sum(1 << place for place, label in enumerate(self.labels) if label in text.split(",")))
+                return str(sum(1 << index for index, label in enumerate(self.labels) if label in text.split(",")))
             case "text":
                 return f"CONVERT({string} USING {self.collation.partition('_')[0]}) COLLATE {self.collation}"
             case "decimal":
@@ -104,7 +104,8 @@ def _kind(column: Definition) -> Kind:
         case "bit" if column.precision == 1:
             return plain("boolean", "1".__eq__)
         case "bit":
-            size, length = (column.precision + 7) // 8, str(column.precision)
+            size = (column.precision + 7) // 8
+            length = str(column.precision)
             return named("bytes", "io.debezium.data.Bits", lambda text: int(text).to_bytes(size, "little"), length=length)
         case "year":
             return named("int32", "io.debezium.time.Year", int)
@@ -131,7 +132,7 @@ def _short_float(text: str) -> float:
     """Return the shortest number that is the same in 32 bits: 1.1 instead of 1.100000023841858."""
     exact = float(text)
     shorter = (float(f"{exact:.{digits}g}") for digits in range(6, 10))
-    return next((one for one in shorter if FLOAT.pack(one) == FLOAT.pack(exact)), exact)
+    return next((candidate for candidate in shorter if FLOAT.pack(candidate) == FLOAT.pack(exact)), exact)
 
 
 def _duration_us(text: str) -> int:
@@ -169,6 +170,6 @@ def _geometry(text: str) -> dict[str, Any]:
 
 
 def _point(text: str) -> dict[str, Any]:
-    found = _geometry(text)
-    _, _, x, y = WKB_POINT.unpack(found["wkb"] or bytes(WKB_POINT.size))  # empty in old rows of a new column
-    return {"x": x, "y": y, **found}
+    geometry = _geometry(text)
+    _, _, x, y = WKB_POINT.unpack(geometry["wkb"] or bytes(WKB_POINT.size))  # empty in old rows of a new column
+    return {"x": x, "y": y, **geometry}

@@ -79,8 +79,8 @@ class Connection:
 
         A socket of our own would not do: the driver hides its TLS, and takes a Unix socket for safe only if it has opened it.
         """
-        found: socket.socket = self._driver._sock
-        return found
+        driver_socket: socket.socket = self._driver._sock
+        return driver_socket
 
     def gtids(self, text: str) -> Gtids:
         """Parse GTIDs in the format of this server."""

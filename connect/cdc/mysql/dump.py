@@ -38,7 +38,8 @@ class Dump:
 
     def __init__(self, url: str, gtids: Gtids) -> None:
         self._start = str(gtids) or "the first start"
-        self._buffer, self._payload = bytearray(), b""
+        self._buffer = bytearray()
+        self._payload = b""
         with ExitStack() as on_failure:
             self._connection = on_failure.enter_context(closing(Connection(url)))
             self._connection.run(SESSION, str(gtids))
@@ -65,7 +66,8 @@ class Dump:
             return payload[1:]
         if payload[0] != ERROR:
             raise DatabaseError("the server has ended the stream")
-        code, text = int.from_bytes(payload[1:3], "little"), payload[9:].decode(errors="replace")
+        code = int.from_bytes(payload[1:3], "little")
+        text = payload[9:].decode(errors="replace")
         if code == UNREADABLE_LOG:
             raise LostChangesError(f"the binary log after {self._start} is purged or cannot be read ({text})")
         raise error_of(code, text)
@@ -76,7 +78,8 @@ class Dump:
             self._payload += self._buffer[HEAD_BYTES : HEAD_BYTES + size]
             del self._buffer[: HEAD_BYTES + size]
             if size < PAYLOAD_MAX:
-                payload, self._payload = self._payload, b""
+                payload = self._payload
+                self._payload = b""
                 return payload
         return None
 
@@ -100,6 +103,6 @@ class Dump:
 def _request(gtids: Gtids) -> bytes:
     replica_id = random.randrange(2**31, 2**32)  # the server disconnects an earlier replica with the same one
     if isinstance(gtids, MySqlGtids):
-        known = bytes(gtids)
-        return pack("<BHIIQI", COM_BINLOG_DUMP_GTID, THROUGH_GTID, replica_id, 0, FIRST_EVENT, len(known)) + known
+        gtid_set = bytes(gtids)
+        return pack("<BHIIQI", COM_BINLOG_DUMP_GTID, THROUGH_GTID, replica_id, 0, FIRST_EVENT, len(gtid_set)) + gtid_set
     return pack("<BIHI", COM_BINLOG_DUMP, FIRST_EVENT, 0, replica_id)

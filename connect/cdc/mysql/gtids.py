@@ -33,8 +33,8 @@ class MariaGtids:
 
     def is_within(self, text: str) -> bool:
         """Return whether the GTID position in `text` includes all of these transactions."""
-        other = MariaGtids(text)._last
-        return all(domain in other and number <= other[domain][1] for domain, (_, number) in self._last.items())
+        other_last = MariaGtids(text)._last
+        return all(domain in other_last and number <= other_last[domain][1] for domain, (_, number) in self._last.items())
 
     def __str__(self) -> str:
         return ",".join(f"{domain}-{server}-{number}" for domain, (server, number) in self._last.items())
@@ -59,20 +59,26 @@ class MySqlGtids:
     @property
     def lsn(self) -> int:
         """The address of this set: the number of its transactions."""
-        return sum(len(one) for ranges in self._ranges.values() for one in ranges)
+        return sum(len(numbers) for ranges in self._ranges.values() for numbers in ranges)
 
     def is_within(self, text: str) -> bool:
         """Return whether the GTID set in `text` includes all of these transactions."""
         return MySqlGtids(f"{text},{self}").lsn == MySqlGtids(text).lsn
 
     def __str__(self) -> str:
-        return ",".join(server + "".join(f":{one[0]}-{one[-1]}" for one in ranges) for server, ranges in self._ranges.items())
+        return ",".join(
+            server + "".join(f":{numbers[0]}-{numbers[-1]}" for numbers in ranges) for server, ranges in self._ranges.items()
+        )
 
     def __bytes__(self) -> bytes:
         """Encode the set for COM_BINLOG_DUMP_GTID."""
         parts = [pack("<Q", len(self._ranges))]
         for server, ranges in self._ranges.items():
-            parts += [UUID(server).bytes, pack("<Q", len(ranges)), *(pack("<QQ", one.start, one.stop) for one in ranges)]
+            parts += [
+                UUID(server).bytes,
+                pack("<Q", len(ranges)),
+                *(pack("<QQ", numbers.start, numbers.stop) for numbers in ranges),
+            ]
         return b"".join(parts)
 
 
@@ -81,9 +87,9 @@ Gtids = MariaGtids | MySqlGtids
 
 def _merged(ranges: list[range]) -> list[range]:
     merged: list[range] = []
-    for one in sorted(ranges, key=lambda one: one.start):
-        if merged and one.start <= merged[-1].stop:
-            merged[-1] = range(merged[-1].start, max(merged[-1].stop, one.stop))
+    for numbers in sorted(ranges, key=lambda numbers: numbers.start):
+        if merged and numbers.start <= merged[-1].stop:
+            merged[-1] = range(merged[-1].start, max(merged[-1].stop, numbers.stop))
         else:
-            merged.append(one)
+            merged.append(numbers)
     return merged

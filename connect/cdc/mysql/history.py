@@ -20,5 +20,5 @@ class History:
 
     @classmethod
     def decode(cls, text: str) -> Self:
-        found = json.loads(text or "{}")
-        return cls(found.get("keys", {}), found.get("dropped", {}))
+        stored = json.loads(text or "{}")
+        return cls(stored.get("keys", {}), stored.get("dropped", {}))

@@ -55,7 +55,8 @@ def _send(streaming: Streaming, snapshot: Snapshot, name: str) -> Generator[bool
 
 
 def _batch(rows: Rows) -> list[Row]:
-    batch, size = [], 0
+    batch = []
+    size = 0
     for row in rows:
         batch.append(row)
         size += sum(len(value) for value in row if isinstance(value, str))

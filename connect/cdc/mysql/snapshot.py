@@ -63,7 +63,8 @@ class MySqlSnapshot:
 
         On MySQL, each table may get a new transaction, so `lsn` and `address` can advance.
         """
-        name, names = self._names[full_name], list(self._names.values())
+        name = self._names[full_name]
+        names = list(self._names.values())
         if name not in self._tables:
             self._begin(names[names.index(name) :])
         columns, key = Catalog(self._connection).describe(*name)
@@ -84,7 +85,9 @@ class _Probe:
     """A periodic check that ends a read with SnapshotError if DDL waits for it. It uses a second connection of its owner."""
 
     def __init__(self, guard: Connection, tables: Collection[tuple[str, str]]) -> None:
-        self._guard, self._tables, self._probe_at = guard, tables, time.monotonic() + PROBE_S
+        self._guard = guard
+        self._tables = tables
+        self._probe_at = time.monotonic() + PROBE_S
         guard.run("SET lock_wait_timeout = 1")
 
     def giving_way(self, rows: Rows) -> Rows:
@@ -117,8 +120,8 @@ def scan(url: str, name: tuple[str, str]) -> tuple[Table, Rows]:
         with closing(Connection(url)) as connection, closing(Connection(url)) as guard:
             connection.run(ISOLATION)
             _allow_long_queries(connection)
-            found = connection.scan(_selection(name, columns), [column.decoder() for column in columns])
-            yield from _Probe(guard, [name]).giving_way(found)
+            scanned = connection.scan(_selection(name, columns), [column.decoder() for column in columns])
+            yield from _Probe(guard, [name]).giving_way(scanned)
 
     return table_of(*name, columns, key), rows()
 
@@ -168,7 +171,8 @@ def _start_mariadb(connection: Connection) -> tuple[Gtids, str, str]:
     """Start a snapshot on MariaDB, and return its GTIDs, log file and offset."""
     connection.run(START)
     status = dict(connection.run("SHOW STATUS LIKE 'binlog_snapshot_%'"))
-    file, offset = status["Binlog_snapshot_file"], status["Binlog_snapshot_position"]
+    file = status["Binlog_snapshot_file"]
+    offset = status["Binlog_snapshot_position"]
     gtids = connection.value("BINLOG_GTID_POS(%s, %s)", file, int(offset))
     if gtids is None:  # the file has an event that is larger than max_allowed_packet
         raise DatabaseError(f"the server knows no GTID for position {offset} of {file}; FLUSH BINARY LOGS helps")
@@ -188,5 +192,6 @@ def _start_mysql(connection: Connection) -> tuple[Gtids, str, str]:
 
 def _after(key: Sequence[str], values: Sequence[str]) -> str:
     """Build the condition `(a, b) > (1, 2)` in the expanded form for which the server searches the index."""
-    column, value = quoted(key[0]), values[0]
+    column = quoted(key[0])
+    value = values[0]
     return f"{column} > {value}" + (f" OR {column} = {value} AND ({_after(key[1:], values[1:])})" if key[1:] else "")

@@ -41,8 +41,12 @@ FIELDS = (
 
 class MySqlSource:
     def __init__(self, config: Config, observer: Observer | None = None) -> None:
-        self._url, self._patterns, self._lock = config.database, config.tables, f"quorumlog_{config.name}"
-        self._config, self._described, self._discovery = config, Described(), Discovery(config.tables, observer)
+        self._url = config.database
+        self._patterns = config.tables
+        self._lock = f"quorumlog_{config.name}"
+        self._config = config
+        self._described = Described()
+        self._discovery = Discovery(config.tables, observer)
         self._notify: Callable[[str], None] = observer.on_notice if observer else lambda _text: None
         self._connection = Connection(self._url)
         self._catalog = Catalog(self._connection)
@@ -141,7 +145,7 @@ class MySqlSource:
 
     def is_up_to(self, table: Table, key: Key, last: Key) -> bool:
         columns, _ = self._describe(table.schema, table.name)
-        left, right = (", ".join(literals(columns, table, one)) for one in (key, last))
+        left, right = (", ".join(literals(columns, table, values)) for values in (key, last))
         return bool(self._connection.value(f"({left}) <= ({right})") == "1")
 
     def keep_turn(self) -> None:
@@ -175,7 +179,10 @@ class BinlogStream:
     """The `Stream` of the binary log, which also refreshes stale tables between transactions. It closes its parts."""
 
     def __init__(self, dump: Dump, binlog: Binlog, streaming: Streaming, refreshing: Generator[bool, None, None]) -> None:
-        self._dump, self._binlog, self._streaming, self._refreshing = dump, binlog, streaming, refreshing
+        self._dump = dump
+        self._binlog = binlog
+        self._streaming = streaming
+        self._refreshing = refreshing
 
     def advance(self, timeout_s: float) -> bool:
         if self._binlog.release() if self._streaming.is_in_transaction else next(self._refreshing):

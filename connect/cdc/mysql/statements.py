@@ -94,9 +94,9 @@ class Statement:
             case ["DROP", "TABLE" | "TABLES", *_]:
                 return [(self._name(part)[0], Effect.EMPTIED) for part in _split(_after(words[2:], {"IF", "EXISTS"}), {","})]
             case ["DROP", "DATABASE" | "SCHEMA", *_]:
-                return [((_plain(_after(words[2:], {"IF", "EXISTS"})[0]), "*"), Effect.EMPTIED)]
+                return [((_unquoted(_after(words[2:], {"IF", "EXISTS"})[0]), "*"), Effect.EMPTIED)]
             case ["CREATE", "OR", "REPLACE", "DATABASE" | "SCHEMA", *_]:
-                return [((_plain(words[4]), "*"), Effect.EMPTIED)]
+                return [((_unquoted(words[4]), "*"), Effect.EMPTIED)]
             case ["CREATE", "TABLE", *_] | ["CREATE", "OR", "REPLACE", "TABLE", *_]:
                 name, rest = self._name(_after(words[upper.index("TABLE") + 1 :], {"IF", "NOT", "EXISTS"}))
                 if "SELECT" in _upper(rest):  # with binlog_format=ROW, the log has the columns and the rows instead
@@ -108,13 +108,13 @@ class Statement:
                 return self._altered(name, ["DROP", "INDEX", *words[2:middle]] if upper[0] == "DROP" else ["ADD", "UNIQUE"])
             case ["RENAME", "TABLE" | "TABLES", *_]:
                 pairs = _split(_after(words[2:], {"IF", "EXISTS"}), {","})
-                return [one for pair in pairs for one in self._renamed(self._name(pair)[0], pair[_find(pair, {"TO"}) :])]
+                return [effect for pair in pairs for effect in self._renamed(self._name(pair)[0], pair[_find(pair, {"TO"}) :])]
             case _:
                 actions = self._actions()
-                found = [one for name, action in actions for one in self._altered(name, action)]
+                effects = [effect for name, action in actions for effect in self._altered(name, action)]
                 if actions and "IGNORE" in upper[: upper.index("TABLE")]:  # it deletes duplicates
-                    return [(actions[0][0], Effect.REFILLED), *found]
-                return found
+                    return [(actions[0][0], Effect.REFILLED), *effects]
+                return effects
 
     def dropped_columns(self) -> list[tuple[Name, str]]:
         return [(name, column) for name, action in self._actions() if (column := _dropped_column(action))]
@@ -132,8 +132,8 @@ class Statement:
         """Parse the table name at the start of the tokens, and return it with the remaining tokens."""
         words = _after(words, {"."})
         if len(words) > 2 and words[1] == ".":
-            return (_plain(words[0]), _plain(words[2])), words[3:]
-        return (self.database, _plain(words[0]) if words else ""), words[1:]
+            return (_unquoted(words[0]), _unquoted(words[2])), words[3:]
+        return (self.database, _unquoted(words[0]) if words else ""), words[1:]
 
     def _renamed(self, old: Name, new: Words) -> list[tuple[Name, Effect]]:
         return [(old, Effect.RENAMED), (self._name(_after(new, {"TO", "AS", "="}))[0], Effect.REFILLED)]
@@ -161,8 +161,10 @@ class Statement:
 
     def _redefined(self, name: Name, action: Words) -> tuple[Effect, Collection[str]]:
         """Return the effect of one ALTER TABLE action on the values, and the columns whose values or names may change."""
-        verb, rest = action[0].upper(), _after(action[1:], {"COLUMN", "IF", "NOT", "EXISTS"})
-        upper, names = _upper(rest), [_plain(word).lower() for word in rest]
+        verb = action[0].upper()
+        rest = _after(action[1:], {"COLUMN", "IF", "NOT", "EXISTS"})
+        upper = _upper(rest)
+        names = [_unquoted(word).lower() for word in rest]
         match verb:
             case "ADD" if upper[0] not in NOT_COLUMNS:
                 has_default = any(word == "DEFAULT" and following != "NULL" for word, following in pairwise(upper))
@@ -184,13 +186,21 @@ class Statement:
 
     def _written(self, words: Words) -> list[Name]:
         """Return the tables that an UPDATE or DELETE writes. It may also join tables that it only reads."""
-        is_update, words = _upper(words[:1]) == ["UPDATE"], _after(words[1:], MODIFIERS)
+        is_update = _upper(words[:1]) == ["UPDATE"]
+        words = _after(words[1:], MODIFIERS)
         if is_update:
             middle = _find(words, {"SET"})
-            tables, rest = list(self._references(words[:middle])), words[middle + 1 :]
+            tables = list(self._references(words[:middle]))
+            rest = words[middle + 1 :]
             assignments = _split(rest[: _find(rest, {"WHERE", "ORDER", "LIMIT"})], {","})
-            columns = [[_plain(word) for word in one[: _find(one, {"="})] if word != "."] for one in assignments]
-            return [name for name, alias in tables if len(tables) == 1 or any(self._has(name, alias, one) for one in columns)]
+            columns = [
+                [_unquoted(word) for word in assignment[: _find(assignment, {"="})] if word != "."] for assignment in assignments
+            ]
+            return [
+                name
+                for name, alias in tables
+                if len(tables) == 1 or any(self._may_have_column(name, alias, column) for column in columns)
+            ]
         words = _after(words, {*MODIFIERS, "QUICK", "HISTORY"})
         words = words[: _find(words, {"WHERE", "ORDER", "LIMIT", "RETURNING"})]
         is_using = _upper(words[:1]) == ["FROM"]
@@ -199,12 +209,12 @@ class Statement:
         aliases = {name[1].lower() for name in targets}
         return [name for name, alias in self._references(words[middle + 1 :]) if alias in aliases] or targets
 
-    def _has(self, name: Name, alias: str, column: Words) -> bool:
+    def _may_have_column(self, name: Name, alias: str, column: Words) -> bool:
         """Return whether the assigned column may belong to this table."""
         if len(column) > 1:
             return column[-2].lower() == alias
-        known = self.tables.columns(name)
-        return not known or column[-1].lower() in known
+        columns = self.tables.columns(name)
+        return not columns or column[-1].lower() in columns
 
     def _references(self, words: Words) -> Iterator[tuple[Name, str]]:
         """Yield the tables of a join, with their aliases in lower case."""
@@ -214,7 +224,7 @@ class Statement:
                 if _upper(rest[:1]) == ["PARTITION"]:
                     rest = rest[rest.index(")") + 1 :]
                 rest = _after(rest, {"AS"})
-                yield name, (_plain(rest[0]) if rest and rest[0].upper() not in NOT_ALIASES else name[1]).lower()
+                yield name, (_unquoted(rest[0]) if rest and rest[0].upper() not in NOT_ALIASES else name[1]).lower()
             elif _upper(_after(part, {"("})[:1]) not in (["SELECT"], ["WITH"], ["VALUES"], ["TABLE"]):
                 yield from self._references(part[1 : 1 + _find(part[1:], {")"})])
 
@@ -236,16 +246,16 @@ def words_of(statement: str, *, has_escapes: bool = True) -> list[str]:
 
 
 def savepoint_of(words: Words) -> str:
-    return _plain(words[-1]).lower()
+    return _unquoted(words[-1]).lower()
 
 
 def _dropped_column(action: Words) -> str:
     if len(action) < 2 or action[0].upper() != "DROP" or action[1].upper() in NOT_COLUMNS:
         return ""
-    return _plain(_after(action[1:], {"COLUMN", "IF", "EXISTS"})[0]).lower()
+    return _unquoted(_after(action[1:], {"COLUMN", "IF", "EXISTS"})[0]).lower()
 
 
-def _plain(word: str) -> str:
+def _unquoted(word: str) -> str:
     return word[1:-1].replace(2 * word[0], word[0]) if word[0] in '`"' else word
 
 
@@ -261,9 +271,9 @@ def _after(words: Words, skipped: Collection[str]) -> Words:
 def _places(words: Words, wanted: Collection[str]) -> Iterator[int]:
     """Yield the indexes of these keywords or signs outside of parentheses. After a dot, a keyword is a name."""
     depth = 0
-    for place, word in enumerate(words):
-        if depth == 0 and word.upper() in wanted and (word in ",)" or place == 0 or words[place - 1] != "."):
-            yield place
+    for index, word in enumerate(words):
+        if depth == 0 and word.upper() in wanted and (word in ",)" or index == 0 or words[index - 1] != "."):
+            yield index
         depth += (word == "(") - (word == ")")
 
 
@@ -273,5 +283,5 @@ def _find(words: Words, wanted: Collection[str]) -> int:
 
 
 def _split(words: Words, separators: Collection[str]) -> list[Words]:
-    places = [-1, *_places(words, separators), len(words)]
-    return [words[start + 1 : end] for start, end in pairwise(places) if end > start + 1]
+    indexes = [-1, *_places(words, separators), len(words)]
+    return [words[start + 1 : end] for start, end in pairwise(indexes) if end > start + 1]

@@ -102,12 +102,18 @@ class Binlog:
         recopy: bool = True,
         notify: Callable[[str], None] = lambda _text: None,
     ) -> None:
-        self._streaming, self._gtids, self._catalog, self._recopy, self._notify = streaming, gtids, catalog, recopy, notify
+        self._streaming = streaming
+        self._gtids = gtids
+        self._catalog = catalog
+        self._recopy = recopy
+        self._notify = notify
         self._described = described or Described()
         self._columns: dict[Name, Sequence[Definition]] = {}  # at the current address of the log; empty after DDL
         self._transaction = Transaction()
         self._known: dict[Name, tuple[bytes, TableMap]] = {}  # the last description of each table
-        self._file, self._offset, self._has_checksums = "", 0, False
+        self._file = ""
+        self._offset = 0
+        self._has_checksums = False
 
     def close(self) -> None:
         if self._transaction.held:
@@ -119,10 +125,10 @@ class Binlog:
         transaction = self._transaction
         if transaction.held is None or not transaction.is_committed:
             return False
-        if found := transaction.held.take():
-            code, self._offset, body = found
+        if entry := transaction.held.take():
+            code, self._offset, body = entry
             self._on_rows(code, EventBytes(body))
-        if not found or transaction.held.is_empty:
+        if not entry or transaction.held.is_empty:
             self.close()
             self._commit()
         return True
@@ -133,7 +139,8 @@ class Binlog:
         if code == Code.FORMAT:
             self._has_checksums = event[-5] == 1
             return
-        body, self._offset = self._body(event), max(0, end - size)
+        body = self._body(event)
+        self._offset = max(0, end - size)
         match code:
             case Code.TABLE_MAP:
                 self._on_table_map(EventBytes(body))
@@ -179,8 +186,8 @@ class Binlog:
         self._streaming.on_begin(self._gtids.lsn, Origin(timestamp_us, {"server_id": server_id, "gtid": transaction.gtid}))
 
     def _commit(self) -> None:
-        if held := self._transaction.held:
-            held.rewind()
+        if buffer := self._transaction.held:
+            buffer.rewind()
             self._transaction.is_committed = True
             self.release()
             return
@@ -196,32 +203,38 @@ class Binlog:
     # Rows.
 
     def _on_table_map(self, event: EventBytes) -> None:
-        table_id, _flags, name = event.number(6), event.number(2), (event.identifier(), event.identifier())
+        table_id = event.number(6)
+        _flags = event.number(2)
+        name = (event.identifier(), event.identifier())
         if not self._streaming.needs(".".join(name)):
             return
         description = event.read()
         if name not in self._known or self._known[name][0] != description:
             self._known[name] = description, parse_table_map(*name, description, self._catalog)
-        found = self._transaction.maps[table_id] = self._known[name][1]
-        self._columns[name] = found.columns
+        table_map = self._transaction.maps[table_id] = self._known[name][1]
+        self._columns[name] = table_map.columns
 
     def _on_rows(self, code: int, event: EventBytes) -> None:
-        found, _flags = self._transaction.maps.get(event.number(6)), event.number(2)
-        if found is None:
+        table_map = self._transaction.maps.get(event.number(6))
+        _flags = event.number(2)
+        if table_map is None:
             return
         if code in UNREADABLE_ROWS or self._transaction.is_xa:  # XA logs its rows before it is known whether they are committed
-            raise self._refusal(f"changes {found.table.full_name} with {UNREADABLE_ROWS.get(code, 'XA')}, which is not supported")
+            raise self._refusal(
+                f"changes {table_map.table.full_name} with {UNREADABLE_ROWS.get(code, 'XA')}, which is not supported"
+            )
         if code in ROWS_V2:
             event.read(event.number(2) - 2)
-        kind, columns = ROWS_V1.get(code) or ROWS_V2[code], event.packed()
+        kind = ROWS_V1.get(code) or ROWS_V2[code]
+        columns = event.packed()
         for _ in range(2 if kind == "u" else 1):
             if ~event.number((columns + 7) // 8) % 2**columns:
-                raise self._refusal(f"changes {found.table.full_name} without binlog_row_image=FULL")
+                raise self._refusal(f"changes {table_map.table.full_name} without binlog_row_image=FULL")
         self._transaction.has_sent = True
-        rows = found.rows(event.read())
+        rows = table_map.rows(event.read())
         for number, row in enumerate(rows):
             change = Change(kind, None, row) if kind == "c" else Change(kind, row, next(rows) if kind == "u" else None)
-            self._streaming.on_change(found.table, change, self._address(number))
+            self._streaming.on_change(table_map.table, change, self._address(number))
 
     # Statements.
 
@@ -232,22 +245,25 @@ class Binlog:
         """
         if text in (b"BEGIN", b"COMMIT"):
             return Statement(database, [text.decode()], self, is_strict=True)
-        found = _variables(EventBytes(variables))
-        has_escapes = not found.get(SQL_MODE, 0) & NO_BACKSLASH_ESCAPES
+        status = _variables(EventBytes(variables))
+        has_escapes = not status.get(SQL_MODE, 0) & NO_BACKSLASH_ESCAPES
         words = words_of(text.decode(errors="replace"), has_escapes=has_escapes)
         is_create_select = not self._transaction.is_one_statement and text.startswith(b"CREATE")
         is_generated = is_create_select or text.endswith(b"/* generated by server */")
-        if not text.isascii() and CHARSET in found and (not is_generated or "\ufffd" in "".join(words)):
-            words = words_of(self._catalog.decoder(found[CHARSET])(text), has_escapes=has_escapes)
-        return Statement(database, words, self, is_strict=bool(found.get(SQL_MODE, 0) & STRICT))
+        if not text.isascii() and CHARSET in status and (not is_generated or "\ufffd" in "".join(words)):
+            words = words_of(self._catalog.decoder(status[CHARSET])(text), has_escapes=has_escapes)
+        return Statement(database, words, self, is_strict=bool(status.get(SQL_MODE, 0) & STRICT))
 
     def _on_statement(self, statement: Statement, *, is_temporary: bool) -> None:
-        transaction, words, is_last = self._transaction, statement.words, False
+        transaction = self._transaction
+        words = statement.words
+        is_last = False
         match [word.upper() for word in words]:
             case ["BEGIN"] | ["CREATE", *_, "START", "TRANSACTION"]:
                 transaction.is_one_statement = False
             case ["XA", "START", *_]:
-                transaction.is_one_statement, transaction.is_xa = False, True
+                transaction.is_one_statement = False
+                transaction.is_xa = True
             case ["COMMIT"]:
                 is_last = True
             case ["SAVEPOINT", *_]:
@@ -263,15 +279,15 @@ class Binlog:
             self._commit()
 
     def _roll_back(self, savepoint: str) -> None:
-        held = self._transaction.held
-        if self._transaction.has_sent and not (held and held.is_saved(savepoint)):
+        buffer = self._transaction.held
+        if self._transaction.has_sent and not (buffer and buffer.is_saved(savepoint)):
             raise self._refusal("has logged changes that it rolled back: it used a temporary or non-transactional table")
-        if held:
-            held.roll_back(savepoint)
+        if buffer:
+            buffer.roll_back(savepoint)
 
     def _remember(self, dropped: Sequence[tuple[Name, str]]) -> None:
         """Add the dropped columns of captured tables to the history in the position."""
-        for name, column in ((".".join(one), column) for written, column in dropped for one in self._captured(written)):
+        for name, column in ((".".join(table), column) for written, column in dropped for table in self._captured(written)):
             history = History.decode(self._streaming.position.catalog)
             history.dropped[name] = sorted({*history.dropped.get(name, ()), column})
             self._streaming.position = replace(self._streaming.position, catalog=history.encode())
@@ -281,19 +297,20 @@ class Binlog:
 
         With `is_temporary`, a name may be that of a temporary table. A new copy is right in both cases.
         """
-        found: dict[Name, Effect] = {}
+        by_table: dict[Name, Effect] = {}
         for written, effect in effects:
             for name in self._captured(written):
                 self._columns[name] = ()
                 if effect is Effect.REDEFINED or not self._streaming.needs(".".join(name)):
                     continue
-                if effect is not Effect.REVALUED or name not in found:
-                    found[name] = Effect.REFILLED if is_temporary and effect in (Effect.EMPTIED, Effect.RENAMED) else effect
-        for name, effect in found.items():
+                if effect is not Effect.REVALUED or name not in by_table:
+                    by_table[name] = Effect.REFILLED if is_temporary and effect in (Effect.EMPTIED, Effect.RENAMED) else effect
+        for name, effect in by_table.items():
             self._on_effect(name, effect)
 
     def _on_effect(self, name: Name, effect: Effect) -> None:
-        streaming, full_name = self._streaming, ".".join(name)
+        streaming = self._streaming
+        full_name = ".".join(name)
         if effect is Effect.WRITTEN:
             raise self._refusal(f"changes {full_name} without binlog_format=ROW")
         if effect is not Effect.EMPTIED:
@@ -302,7 +319,7 @@ class Binlog:
                 self._notify(f"transaction {self._transaction.gtid} has changed {full_name} without logging rows; {consequence}")
             if not self._recopy:
                 return
-        stale = {other: key for other, key in streaming.position.stale.items() if other != full_name}
+        stale = {stale_name: key for stale_name, key in streaming.position.stale.items() if stale_name != full_name}
         streaming.position = replace(streaming.position, stale={**stale, full_name: ()} if effect is Effect.REVALUED else stale)
         if effect is not Effect.REVALUED:
             table = self._known[name][1].table if name in self._known else table_of(*name, *self._catalog.describe(*name))
@@ -311,40 +328,45 @@ class Binlog:
     def _captured(self, name: Name) -> list[Name]:
         """Return the captured tables that a name in a statement stands for."""
         database, table = name if self._catalog.is_case_sensitive else (name[0].lower(), name[1].lower())
-        start, tables = f"{database}.", self._streaming.position.tables
-        names = [one.removeprefix(start) for one in tables if one.startswith(start)] if table == "*" else [table]
-        return [(database, one) for one in names if start + one in tables]
+        start = f"{database}."
+        tables = self._streaming.position.tables
+        names = [captured.removeprefix(start) for captured in tables if captured.startswith(start)] if table == "*" else [table]
+        return [(database, captured) for captured in names if start + captured in tables]
 
     # The protocol `statements.Tables`.
 
     def columns(self, name: Name) -> list[str]:
-        return [column.lower() for one in self._captured(name) for column in self._catalog.types(*one)]
+        return [column.lower() for table in self._captured(name) for column in self._catalog.types(*table)]
 
     def primary_key(self, name: Name) -> list[str]:
-        return [column.lower() for one in self._captured(name) for column in self._catalog.primary_key(*one)]
+        return [column.lower() for table in self._captured(name) for column in self._catalog.primary_key(*table)]
 
     def key_before(self, name: Name) -> list[str]:
         keys = History.decode(self._streaming.position.catalog).keys
-        return [column.lower() for one in self._captured(name) for column in keys.get(".".join(one), ())]
+        return [column.lower() for table in self._captured(name) for column in keys.get(".".join(table), ())]
 
     def dropped_before(self, name: Name) -> list[str]:
         dropped = History.decode(self._streaming.position.catalog).dropped
-        return [column for one in self._captured(name) for column in dropped.get(".".join(one), ())]
+        return [column for table in self._captured(name) for column in dropped.get(".".join(table), ())]
 
     def type_before(self, name: Name, column: str) -> str:
         described = self._described.columns if self._gtids.lsn >= self._described.lsn else {}
-        known = (one for table in self._captured(name) for one in self._columns.get(table, described.get(table, ())))
-        found = next((one for one in known if one.name.lower() == column), None)
-        if found and found.labels:  # the server matches labels by their collation, so 'new' can become 'NEW'
-            now = (one for table in self._captured(name) for one in self._catalog.describe(*table)[0])
-            if not any(one.name.lower() == column and set(found.labels) <= set(one.labels) for one in now):
+        definitions = (
+            definition for table in self._captured(name) for definition in self._columns.get(table, described.get(table, ()))
+        )
+        before = next((definition for definition in definitions if definition.name.lower() == column), None)
+        if before and before.labels:  # the server matches labels by their collation, so 'new' can become 'NEW'
+            current = (definition for table in self._captured(name) for definition in self._catalog.describe(*table)[0])
+            if not any(
+                definition.name.lower() == column and set(before.labels) <= set(definition.labels) for definition in current
+            ):
                 return ""
-        return found.type if found else ""
+        return before.type if before else ""
 
 
 def _variables(variables: EventBytes) -> dict[int, int]:
     """Parse a query event's status variables, up to the client's character set. https://mariadb.com/kb/en/query_event/"""
-    found: dict[int, int] = {}
-    while CHARSET not in found and (data := variables.read(1)) and (code := data[0]) in (CATALOG, *VARIABLE_BYTES):
-        found[code] = variables.number(variables.number() if code == CATALOG else VARIABLE_BYTES[code])
-    return found
+    values: dict[int, int] = {}
+    while CHARSET not in values and (data := variables.read(1)) and (code := data[0]) in (CATALOG, *VARIABLE_BYTES):
+        values[code] = variables.number(variables.number() if code == CATALOG else VARIABLE_BYTES[code])
+    return values

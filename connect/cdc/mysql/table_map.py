@@ -86,11 +86,11 @@ class EventBytes(BytesIO):
 
     def numbers(self) -> list[int]:
         """Read length-encoded integers up to the end."""
-        found = []
+        numbers = []
         while self.read(1):
             self.seek(-1, 1)
-            found.append(self.packed())
-        return found
+            numbers.append(self.packed())
+        return numbers
 
 
 @dataclass(frozen=True, slots=True)
@@ -108,23 +108,25 @@ class TableMap:
 def parse_table_map(database: str, name: str, data: bytes, lookup: Lookup) -> TableMap:
     """Parse a table map event, of which `data` is the part after the names. Raises LostChangesError."""
     event = EventBytes(data)
-    codes, parameters = event.sized(), EventBytes(event.sized())
+    codes = event.sized()
+    parameters = EventBytes(event.sized())
     nullable = event.number((len(codes) + 7) // 8)
     fields = defaultdict[int, EventBytes](EventBytes)
     while field := event.number():
         fields[field] = EventBytes(event.sized())
     if NAMES not in fields:
         raise LostChangesError(f"a change of {database}.{name} was logged without binlog_row_metadata=FULL")
-    details, columns = Details(parameters, fields, lookup, lookup.types(database, name)), []
-    for place, code in enumerate(codes):
+    details = Details(parameters, fields, lookup, lookup.types(database, name))
+    columns = []
+    for index, code in enumerate(codes):
         column = fields[NAMES].sized().decode()
         if code not in TYPES:
             raise LostChangesError(f"{database}.{name}.{column} was logged with type {code}, which is not supported")
-        columns.append(details.complete(Definition(column, TYPES[code], is_required=not nullable >> place & 1)))
+        columns.append(details.complete(Definition(column, TYPES[code], is_required=not nullable >> index & 1)))
     visible = [column for column, _ in columns]
     while HIDDEN.fullmatch(visible[-1].name):
         visible.pop()
-    key = [visible[place].name for place in fields[KEY].numbers() or fields[PREFIX_KEY].numbers()[::2]]
+    key = [visible[index].name for index in fields[KEY].numbers() or fields[PREFIX_KEY].numbers()[::2]]
     return TableMap(table_of(database, name, visible, key), tuple(cell for _, cell in columns), visible)
 
 
@@ -137,7 +139,10 @@ class Details:
     def __init__(
         self, parameters: EventBytes, fields: Mapping[int, EventBytes], lookup: Lookup, types: Mapping[str, str]
     ) -> None:
-        self._parameter, self._fields, self._lookup, self._types = parameters.number, fields, lookup, types
+        self._parameter = parameters.number
+        self._fields = fields
+        self._lookup = lookup
+        self._types = types
         self._unsigned = (bool(byte & 0x80 >> bit) for byte in fields[SIGNS].read() for bit in range(8))
         self._collations = _collations(fields[USUAL_COLLATION], fields[COLLATIONS])
         self._label_collations = _collations(fields[USUAL_LABEL_COLLATION], fields[LABEL_COLLATIONS])
@@ -150,7 +155,8 @@ class Details:
             case "float" | "double":
                 return column, cells.real(self._parameter())
             case "decimal":
-                precision, scale = self._parameter(), self._parameter()
+                precision = self._parameter()
+                scale = self._parameter()
                 return replace(column, precision=precision, scale=scale), cells.decimal(precision, scale)
             case "bit":
                 bits = self._parameter() + 8 * self._parameter()
@@ -184,7 +190,8 @@ class Details:
         The first parameter is the real type. Two of its bits are the high bits of the size, inverted.
         """
         first = self._parameter()
-        name, size = TYPES[first | 0x30], (~first & 0x30) << 4 | self._parameter()
+        name = TYPES[first | 0x30]
+        size = (~first & 0x30) << 4 | self._parameter()
         if name == "char":
             return self._string(column, 1 if size < 256 else 2, padded_size=size)
         field, cell = (self._fields[ENUMS], cells.one_of) if name == "enum" else (self._fields[SETS], cells.some_of)
@@ -208,5 +215,5 @@ def _collations(usual: EventBytes, each: EventBytes) -> Iterator[int]:
     """
     if numbers := usual.numbers():
         exceptions = dict(zip(numbers[1::2], numbers[2::2], strict=True))
-        return (exceptions.get(place, numbers[0]) for place in count())
+        return (exceptions.get(index, numbers[0]) for index in count())
     return iter(each.numbers())

@@ -32,6 +32,4 @@ def parse_array(text: str, delimiter: str = ",") -> list[str | None]:
 
 def parse_hstore(text: str) -> dict[str, str | None]:
     """Parse an hstore value such as `"a"=>"1", "b"=>NULL` into a dictionary."""
-    return {
-        ESCAPED.sub(r"\1", found[1]): None if found[2] is None else ESCAPED.sub(r"\1", found[2]) for found in PAIR.finditer(text)
-    }
+    return {ESCAPED.sub(r"\1", pair[1]): None if pair[2] is None else ESCAPED.sub(r"\1", pair[2]) for pair in PAIR.finditer(text)}

@@ -108,7 +108,7 @@ class Type:
     @property
     def made_of(self) -> list[int]:
         """The ids of the types that this one directly contains: its element type, base type, attributes or bounds."""
-        return [one for one in (self.element_id, self.base_id, *self.part_ids) if one]
+        return [type_id for type_id in (self.element_id, self.base_id, *self.part_ids) if type_id]
 
 
 @dataclass(frozen=True, slots=True)
@@ -159,13 +159,13 @@ class Relation:
 
     @property
     def primary_key(self) -> Index | None:
-        return next((one for one in self.indexes if one.is_primary), None)
+        return next((index for index in self.indexes if index.is_primary), None)
 
     @property
     def identity_index(self) -> Index | None:
         """The index by which the server identifies a row in its log (the replica identity), if there is one."""
-        usable = (one for one in self.indexes if not one.is_deferrable)
-        return next((one for one in usable if {"d": one.is_primary, "i": one.is_chosen}.get(self.identity)), None)
+        usable = (index for index in self.indexes if not index.is_deferrable)
+        return next((index for index in usable if {"d": index.is_primary, "i": index.is_chosen}.get(self.identity)), None)
 
 
 @dataclass(frozen=True, slots=True)
@@ -199,7 +199,7 @@ class SourceTable:
     @property
     def leaves(self) -> list[Relation]:
         """The relations that hold the rows: the leaf partitions, or the table itself."""
-        return [one for one in (self.root, *self.partitions) if one.kind != "p"]
+        return [relation for relation in (self.root, *self.partitions) if relation.kind != "p"]
 
     @property
     def key_index(self) -> Index | None:
@@ -207,8 +207,8 @@ class SourceTable:
 
         None if there is none, or if the stream lacks one of its columns.
         """
-        found = self.root.identity_index or self.root.primary_key
-        return found if found and {one.name for one in self.columns}.issuperset(found.columns) else None
+        index = self.root.identity_index or self.root.primary_key
+        return index if index and {column.name for column in self.columns}.issuperset(index.columns) else None
 
     @property
     def key_attributes(self) -> list[Attribute]:
@@ -252,8 +252,8 @@ class Catalog:
     @property
     def can_have_generated(self) -> bool:
         """Whether the stream will have stored generated columns once the capture has started."""
-        found = self.publication
-        return self.version >= GENERATED_VERSION and (found is None or found.is_owned or found.has_generated)
+        publication = self.publication
+        return self.version >= GENERATED_VERSION and (publication is None or publication.is_owned or publication.has_generated)
 
 
 def read_catalog(connection: Connection, publication: str, patterns: Sequence[str], *, only: int | None = None) -> Catalog:
@@ -262,13 +262,13 @@ def read_catalog(connection: Connection, publication: str, patterns: Sequence[st
     `only` limits this to the table with that id.
     """
     horizon, user, may_create = connection.rows(SESSION)[0]
-    found = None
+    existing = None
     for *options, members in connection.rows(PUBLICATION, [publication]):
-        found = Publication(*(*options, {int(one): name for one, name in (members or {}).items()}))
-    has_generated = found.has_generated if found else connection.version >= GENERATED_VERSION
+        existing = Publication(*(*options, {int(table_id): name for table_id, name in (members or {}).items()}))
+    has_generated = existing.has_generated if existing else connection.version >= GENERATED_VERSION
     names = [(only, "", True)] if only else [row for row in connection.rows(NAMES) if matches(patterns, row[1])]
     trees: dict[int, list[Any]] = {}
-    for root, *row in connection.rows(RELATIONS, [[one for one, _, is_logged in names if is_logged], publication]):
+    for root, *row in connection.rows(RELATIONS, [[table_id for table_id, _, is_logged in names if is_logged], publication]):
         trees.setdefault(root, []).append(row)
     tables = [_table(rows, has_generated=has_generated) for rows in trees.values()]
     tables = sorted(
@@ -276,39 +276,43 @@ def read_catalog(connection: Connection, publication: str, patterns: Sequence[st
     )
     types = read_types(connection, {column.type_id for table in tables for column in table.columns})
     unlogged = sorted(name for _, name, is_logged in names if not is_logged)
-    return Catalog(connection.version, horizon, user, may_create, found, tables, unlogged, types)
+    return Catalog(connection.version, horizon, user, may_create, existing, tables, unlogged, types)
 
 
 def _table(rows: Sequence[Any], *, has_generated: bool) -> SourceTable:
     [root] = [row for row in rows if row[-1]]
     *facts, member, columns = root[-1]
     membership, is_filtered, listed = member or (0, False, None)
-    attributes = [one for one in (Attribute(*column) for column in columns or ()) if not listed or one.number in listed]
-    published = [one for one in attributes if not one.generated or (one.generated == "s" and has_generated)]
+    attributes = [
+        attribute for attribute in (Attribute(*column) for column in columns or ()) if not listed or attribute.number in listed
+    ]
+    published = [
+        attribute for attribute in attributes if not attribute.generated or (attribute.generated == "s" and has_generated)
+    ]
     partitions = [_relation(row) for row in rows if row is not root]
     return SourceTable(*(_relation(root), partitions, *facts, membership, is_filtered, published))
 
 
 def _relation(row: Sequence[Any]) -> Relation:
     *facts, generated, indexes, _ = row
-    return Relation(*(*facts, generated or {}, [Index(*one) for one in indexes or ()]))
+    return Relation(*(*facts, generated or {}, [Index(*index) for index in indexes or ()]))
 
 
 def read_types(connection: Connection, ids: Collection[int]) -> dict[int, Type]:
     """Read those of these types that exist, and recursively the types that they contain, by id."""
-    found: dict[int, Type] = {}
+    types: dict[int, Type] = {}
     while ids:
-        more = {row[0]: Type(*row) for row in connection.rows(TYPES, [list(ids)])}
-        found |= more
-        ids = {part for one in more.values() for part in one.made_of} - found.keys()
-    return found
+        batch = {row[0]: Type(*row) for row in connection.rows(TYPES, [list(ids)])}
+        types |= batch
+        ids = {part for data_type in batch.values() for part in data_type.made_of} - types.keys()
+    return types
 
 
 def types_within(types: Mapping[int, Type], type_id: int) -> Iterator[Type]:
     """Yield the type, and recursively the types that it contains."""
-    if found := types.get(type_id):
-        yield found
-        for part in found.made_of:
+    if data_type := types.get(type_id):
+        yield data_type
+        for part in data_type.made_of:
             yield from types_within(types, part)
 
 

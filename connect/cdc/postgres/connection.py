@@ -66,13 +66,15 @@ class Connection:
 
     def __init__(self, url: str, waits: Waits, *, is_replication: bool = False) -> None:
         """Connect to the server. `url` is the result of `connection_text`."""
-        self.url, self.waits = url, waits
+        self.url = url
+        self.waits = waits
         with errors():
             self.raw = psycopg.connect(
                 make_conninfo(url, replication="database") if is_replication else url, autocommit=True, prepare_threshold=None
             )
             self.raw.execute(SETUP)
-            self.process_id, self.version = self.raw.info.backend_pid, self.raw.info.server_version // 10_000
+            self.process_id = self.raw.info.backend_pid
+            self.version = self.raw.info.server_version // 10_000
 
     def close(self) -> None:
         self.raw.close()
@@ -106,9 +108,9 @@ class Connection:
             return result.result()
 
     def _blockers(self) -> str:
-        with suppress(DatabaseError), closing(Connection(self.url, Waits())) as other:
-            if found := other.rows(BLOCKERS, [self.process_id])[0][0]:
-                return f"the end of {found}"
+        with suppress(DatabaseError), closing(Connection(self.url, Waits())) as connection:
+            if blockers := connection.rows(BLOCKERS, [self.process_id])[0][0]:
+                return f"the end of {blockers}"
         return "the database"
 
 
@@ -126,10 +128,10 @@ def errors() -> Iterator[None]:
 def connection_text(url: str) -> str:
     """Convert a URL to a libpq connection string, with timeouts and a fixed format of values. Raises CaptureError."""
     try:
-        found = conninfo_to_dict(url)
+        parameters = conninfo_to_dict(url)
     except psycopg.Error as error:
         raise CaptureError(f"the URL of the database is not valid: {first_line(error)}") from error
-    options = " ".join([str(found.pop("options", "")), *(f"-c {option}" for option in OPTIONS)]).strip()
+    options = " ".join([str(parameters.pop("options", "")), *(f"-c {option}" for option in OPTIONS)]).strip()
     defaults: dict[str, Any] = {"connect_timeout": CONNECT_S, "tcp_user_timeout": 1000 * SILENCE_S}
-    own = {"application_name": "quorumlog cdc", "client_encoding": "UTF8", "options": options}
-    return make_conninfo("", **{**defaults, **found, **own})
+    overrides = {"application_name": "quorumlog cdc", "client_encoding": "UTF8", "options": options}
+    return make_conninfo("", **{**defaults, **parameters, **overrides})

@@ -66,12 +66,14 @@ class Database:
 
     def __init__(self, url: str, name: str, waits: Waits | None = None) -> None:
         """Connect for the capture `name`, after which the slot and the publication are named."""
-        self.url, self.waits = connection_text(url), waits or Waits()
+        self.url = connection_text(url)
+        self.waits = waits or Waits()
         self.slot = self.publication = f"quorumlog_{name}"
         self.connection = Connection(self.url, self.waits)
         self.database = self.connection.raw.info.dbname
         self._rows = self.connection.rows
-        self._lock, self.has_turn = f"quorumlog {self.slot}", False
+        self._lock = f"quorumlog {self.slot}"
+        self.has_turn = False
 
     def close(self) -> None:
         if self.has_turn:
@@ -151,10 +153,10 @@ class Database:
     def end_of(self, timeline: int) -> int:
         """Return the LSN up to which this server has the log of a timeline, an earlier one or its own."""
         with self._replication() as connection:
-            _, own, end, _ = connection.rows("IDENTIFY_SYSTEM")[0]
-            if int(own) <= timeline:
+            _, current_timeline, end, _ = connection.rows("IDENTIFY_SYSTEM")[0]
+            if int(current_timeline) <= timeline:
                 return lsn_of(end)
-            history = connection.rows(f"TIMELINE_HISTORY {own}")[0][1]
+            history = connection.rows(f"TIMELINE_HISTORY {current_timeline}")[0][1]
         lines = (history if isinstance(history, str) else history.decode(errors="replace")).splitlines()
         return next((lsn_of(line.split()[1]) for line in lines if line.split()[:1] == [str(timeline)]), 0)
 
@@ -169,9 +171,9 @@ class Database:
         def row(values: Key) -> list[sql.Composable]:
             return [
                 sql.SQL("CAST({} AS {}){}").format(
-                    value, sql.SQL(one.sql_type), sql.SQL(f" COLLATE {one.sql_collation}" if one.sql_collation else "")
+                    value, sql.SQL(column.sql_type), sql.SQL(f" COLLATE {column.sql_collation}" if column.sql_collation else "")
                 )
-                for one, value in zip(columns, values, strict=True)
+                for column, value in zip(columns, values, strict=True)
             ]
 
         return not self._rows(sql.SQL("SELECT ") + is_greater(columns, row(key), row(last)))[0][0]
@@ -199,15 +201,15 @@ class Database:
 
     def publish(self, catalog: Catalog) -> None:
         """Create or alter the publication to contain exactly the catalog's tables, as far as the user may change it."""
-        found = catalog.publication
-        if found is None:
+        publication = catalog.publication
+        if publication is None:
             self._rows(creation(self.publication, catalog.version))
-        elif not found.is_owned:
+        elif not publication.is_owned:
             return
-        elif catalog.can_have_generated and not found.has_generated:
+        elif catalog.can_have_generated and not publication.has_generated:
             self._rows(f"ALTER PUBLICATION {self.publication} SET ({GENERATED})")
         ids = {table.root.id for table in catalog.tables}
-        self.withdraw([name for one, name in found.members.items() if one not in ids] if found else [])
+        self.withdraw([name for table_id, name in publication.members.items() if table_id not in ids] if publication else [])
         for table in catalog.tables:  # one at a time, so that no lock is held while another one is awaited
             if not table.membership:
                 statement = f"ALTER PUBLICATION {self.publication} ADD TABLE {table.sql_only}"
@@ -246,8 +248,8 @@ class Database:
 
         Waits until the transactions that run now have ended.
         """
-        more = ", failover => true" if self.connection.version >= FAILOVER_VERSION else ""
-        statement = f"SELECT lsn::text FROM pg_create_logical_replication_slot(%s, 'pgoutput'{more})"
+        failover = ", failover => true" if self.connection.version >= FAILOVER_VERSION else ""
+        statement = f"SELECT lsn::text FROM pg_create_logical_replication_slot(%s, 'pgoutput'{failover})"
         return lsn_of(self.connection.wait_for(f"create replication slot {self.slot}", statement, [self.slot])[0][0])
 
     def allow_failover(self, slot: Slot) -> None:
@@ -271,8 +273,8 @@ class Database:
                 raise DatabaseError(f"a capture is running with replication slot {self.slot}")
             time.sleep(RELEASE_STEP_S)
         dropped = [f"replication slot {self.slot}"] if self.drop_slot() else []
-        if found := self.catalog([]).publication:
-            if found.is_owned:
+        if publication := self.catalog([]).publication:
+            if publication.is_owned:
                 self._rows(f"DROP PUBLICATION {self.publication}")
                 dropped.append(f"publication {self.publication}")
             else:

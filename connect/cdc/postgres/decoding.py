@@ -29,8 +29,9 @@ class Decoder(Messages):
     """The handler of `pgoutput` messages that tracks each table's definition, for one run of the stream."""
 
     def __init__(self, streaming: Streaming, database: Database, tracker: Tracker) -> None:
-        super().__init__(streaming, self._table_then)
-        self._database, self._tracker = database, tracker
+        super().__init__(streaming, self._table_at_change)
+        self._database = database
+        self._tracker = tracker
         self._xid = self._last_relation_id = 0
         self._type_names: dict[int, pgoutput.TypeName] = {}
         self._described: dict[int, tuple[object, PostgresTable]] = {}  # an equal table keeps its writer
@@ -50,7 +51,8 @@ class Decoder(Messages):
 
     def doubt(self, name: str, reason: str) -> None:
         """Record in the position that the table's topic is suspect, so that the next review copies the table again."""
-        if (shape := self._tracker.known.shapes.get(name)) and not shape.doubt:
+        shape = self._tracker.known.shapes.get(name)
+        if shape and not shape.doubt:
             self._tracker.doubt(name, reason)
             self.save()
 
@@ -78,13 +80,16 @@ class Decoder(Messages):
     def _on_truncate(self, relation_ids: tuple[int, ...], address: Address) -> None:
         self._last_relation_id = 0
         super()._on_truncate(relation_ids, address)
-        self._emptied = [self._tables[one].full_name for one in relation_ids if one in self._tables], self.streaming.changes
+        self._emptied = (
+            [self._tables[relation_id].full_name for relation_id in relation_ids if relation_id in self._tables],
+            self.streaming.changes,
+        )
 
     def _on_change(self, table: Table, change: Change, address: Address) -> None:
         assert isinstance(table, PostgresTable)
         if change.old is not None or table.is_full:
             change = _with_key(table, change)
-            if any(row[place] is None for row in (change.old, change.new) if row is not None for place in table.key_indexes):
+            if any(row[index] is None for row in (change.old, change.new) if row is not None for index in table.key_indexes):
                 self.doubt(table.full_name, "a change of it has no key")
                 self.streaming.on_ignored()
                 return
@@ -110,25 +115,31 @@ class Decoder(Messages):
 
     # Tables.
 
-    def _table_then(self, relation: Relation) -> Table | None:
+    def _table_at_change(self, relation: Relation) -> Table | None:
         """Return the table as it was at the current change, or None to skip its changes. Also update its shape."""
-        name, shapes = f"{relation.schema}.{relation.name}", self._tracker.known.shapes
+        name = f"{relation.schema}.{relation.name}"
+        shapes = self._tracker.known.shapes
         # Before the first change in a partition, the server describes the table and then the partition.
-        partition_id, self._last_relation_id = self._last_relation_id, 0
+        partition_id = self._last_relation_id
+        self._last_relation_id = 0
         shape = shapes.get(name)
         if name not in self.streaming.position.tables or (shape and shape.id != relation.id):
-            for former in [other for other, one in shapes.items() if one.id == relation.id and self.streaming.needs(other)]:
+            for former in [
+                shape_name
+                for shape_name, stored_shape in shapes.items()
+                if stored_shape.id == relation.id and self.streaming.needs(shape_name)
+            ]:
                 self.doubt(former, "it had another name for some time")
             return None
         if not self.streaming.needs(name):
             return None
-        now = self._now(name, relation, partition_id)
-        key = self._key(relation, shape, now)
-        before = self._tracker.known.optional.get(name)
-        table = self._table(name, relation, key, shape, now)
+        current = self._now(name, relation, partition_id)
+        key = self._key(relation, shape, current)
+        optional_before = self._tracker.known.optional.get(name)
+        table = self._table(name, relation, key, shape, current)
         if shape:
-            shapes[name] = self._observed(shape, relation, key, now, partition_id)
-        if shapes.get(name) != shape or self._tracker.known.optional.get(name) != before:
+            shapes[name] = self._observed(shape, relation, key, current, partition_id)
+        if shapes.get(name) != shape or self._tracker.known.optional.get(name) != optional_before:
             self.save()
         # The parts of an interrupted copy are divided by the key that the table had then.
         is_divided = len(self.streaming.position.tables[name]) > 1
@@ -139,37 +150,48 @@ class Decoder(Messages):
 
         The last catalog serves unless the stream is ahead of it.
         """
-        found = self._tracker.catalog.find(name)
+        table = self._tracker.catalog.find(name)
         if not (
-            found
-            and [(one.name, one.type_id) for one in found.columns] == [(one.name, one.type_id) for one in relation.columns]
-            and partition_id in (0, found.root.id, *(one.id for one in found.partitions))
+            table
+            and [(column.name, column.type_id) for column in table.columns]
+            == [(column.name, column.type_id) for column in relation.columns]
+            and partition_id in (0, table.root.id, *(partition.id for partition in table.partitions))
         ):
-            found = self._database.catalog(["*"], only=relation.id).find(name)
-        return found if found and found.root.id == relation.id else None
+            table = self._database.catalog(["*"], only=relation.id).find(name)
+        return table if table and table.root.id == relation.id else None
 
-    def _key(self, relation: Relation, shape: Shape | None, now: SourceTable | None) -> Sequence[str]:
+    def _key(self, relation: Relation, shape: Shape | None, current: SourceTable | None) -> Sequence[str]:
         """Choose the key columns that the table had at the current change."""
-        keys = [shape.key if shape else [], list(now.key) if now else []]
+        keys = [shape.key if shape else [], list(current.key) if current else []]
         identity = [column.name for column in relation.columns if column.is_identity]
         if identity and relation.identity != "f":
             return next((key for key in keys if set(key) == set(identity)), identity)
-        if now and now.key_index and not is_after(now.key_index.xmin, self._xid):
+        if current and current.key_index and not is_after(current.key_index.xmin, self._xid):
             keys.reverse()
         return next((key for key in keys if {column.name for column in relation.columns}.issuperset(key)), [])
 
-    def _table(self, name: str, relation: Relation, key: Sequence[str], shape: Shape | None, now: SourceTable | None) -> Table:
-        required = {column: one.is_required for column, one in shape.columns.items()} if shape else {}
-        required |= {one.name: one.is_required for one in (now.columns if now else ()) if not is_after(one.xmin, self._xid)}
+    def _table(
+        self, name: str, relation: Relation, key: Sequence[str], shape: Shape | None, current: SourceTable | None
+    ) -> Table:
+        required = {column: field.is_required for column, field in shape.columns.items()} if shape else {}
+        required |= {
+            column.name: column.is_required
+            for column in (current.columns if current else ())
+            if not is_after(column.xmin, self._xid)
+        }
         types = self._types({column.type_id for column in relation.columns})
         columns = [
-            Column(one.name, kind_of(types, one.type_id, one.modifier), one.name in key or required.get(one.name, False))
-            for one in relation.columns
+            Column(
+                column.name,
+                kind_of(types, column.type_id, column.modifier),
+                column.name in key or required.get(column.name, False),
+            )
+            for column in relation.columns
         ]
         columns = self._tracker.compatible(name, columns)
-        is_full = relation.identity == "f" and all(one.identity == "f" for one in (now.leaves if now else ()))
+        is_full = relation.identity == "f" and all(leaf.identity == "f" for leaf in (current.leaves if current else ()))
         is_deferrable = bool(key and shape and shape.is_deferrable)
-        facts = relation, key, is_full, is_deferrable, [(one.kind.schema, one.is_required) for one in columns]
+        facts = relation, key, is_full, is_deferrable, [(column.kind.schema, column.is_required) for column in columns]
         if relation.id not in self._described or self._described[relation.id][0] != facts:
             table = PostgresTable(relation.schema, relation.name, columns, key, is_full=is_full, is_deferrable=is_deferrable)
             self._described[relation.id] = facts, table
@@ -182,7 +204,7 @@ class Decoder(Messages):
         """
         types = dict(self._tracker.catalog.types)
         types |= read_types(self._database.connection, ids - types.keys())
-        for name in (self._type_names[one] for one in ids - types.keys() if one in self._type_names):
+        for name in (self._type_names[type_id] for type_id in ids - types.keys() if type_id in self._type_names):
             base = self._database.connection.rows(BUILT_IN, [name.name]) if name.schema == "pg_catalog" else None
             if base:
                 types |= read_types(self._database.connection, base[0])
@@ -193,25 +215,26 @@ class Decoder(Messages):
         return types
 
     def _observed(
-        self, shape: Shape, relation: Relation, key: Sequence[str], now: SourceTable | None, partition_id: int
+        self, shape: Shape, relation: Relation, key: Sequence[str], current: SourceTable | None, partition_id: int
     ) -> Shape:
         """Return the shape, updated with the columns, key and partition that the stream has shown."""
         forms = {column.name: form_of(column.type_id, column.modifier) for column in relation.columns}
-        stored = {name: one.form for name, one in shape.columns.items()}
-        other = [[name, forms.get(name, "")] for name in {**stored, **forms} if forms.get(name) != stored.get(name)]
-        seen = [*shape.seen, *(one for one in other if one not in shape.seen)]
+        stored = {name: field.form for name, field in shape.columns.items()}
+        differing = [[name, forms.get(name, "")] for name in {**stored, **forms} if forms.get(name) != stored.get(name)]
+        seen = [*shape.seen, *(name_and_form for name_and_form in differing if name_and_form not in shape.seen)]
         shape = replace(shape, seen=seen, is_full=shape.is_full or relation.identity == "f")
         if list(key) != shape.key or any(forms[name] != stored[name] for name in key):
             return replace(shape, doubt=shape.doubt or "its key has changed")
         if partition_id and str(partition_id) not in {**shape.files, **shape.new_files}:
-            return with_partition(shape, now, partition_id, self._xid)
+            return with_partition(shape, current, partition_id, self._xid)
         return shape
 
 
 def _with_key(table: PostgresTable, change: Change) -> Change:
     """Fill unchanged large key values into the new row. The log has them only in the old row."""
-    old, new = change.old, change.new
-    if old is None or new is None or not any(new[place] is UNCHANGED for place in table.key_indexes):
+    old = change.old
+    new = change.new
+    if old is None or new is None or not any(new[index] is UNCHANGED for index in table.key_indexes):
         return change
-    whole: Row = [old[place] if value is UNCHANGED and place in table.key_indexes else value for place, value in enumerate(new)]
+    whole: Row = [old[index] if value is UNCHANGED and index in table.key_indexes else value for index, value in enumerate(new)]
     return Change(change.kind, old if table.is_full or table.key_of(old) != table.key_of(whole) else None, whole)

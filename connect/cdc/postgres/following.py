@@ -35,9 +35,12 @@ class SlotStream:
     """
 
     def __init__(self, database: Database, tracker: Tracker, streaming: Streaming, review_at: int | None) -> None:
-        self._database, self._tracker, self._streaming = database, tracker, streaming
-        self.decoder, self._review_at = Decoder(streaming, database, tracker), review_at
-        with _lasting():
+        self._database = database
+        self._tracker = tracker
+        self._streaming = streaming
+        self.decoder = Decoder(streaming, database, tracker)
+        self._review_at = review_at
+        with _permanent_errors():
             self._connection = replication.Stream(
                 database.url, database.slot, database.publication, streaming.position.lsn, setup=SETUP
             )
@@ -56,14 +59,16 @@ class SlotStream:
         if may_begin and streaming.position.to_refresh():
             self._snapshot = PostgresSnapshot(self._database, self._tracker.known.shapes, self._tracker.table_of)
         try:
-            message, self._held = self._held or self._connection.read(timeout_s), None
+            message = self._held or self._connection.read(timeout_s)
+            self._held = None
         except replication.ServerError:
-            with _lasting():
+            with _permanent_errors():
                 raise
         if message is None:
             streaming.on_idle(self._connection.end)
         elif self._snapshot and not streaming.is_in_transaction and _commit_lsn(message[1]) >= self._snapshot.lsn:
-            self._held, self._is_at_snapshot = message, True
+            self._held = message
+            self._is_at_snapshot = True
             return False
         else:
             self.decoder.on_message(*message)
@@ -101,7 +106,8 @@ class SlotStream:
     def _refresh(self) -> bool:
         """Publish the next batch of rows of a stale table. Return False if the snapshot has failed."""
         assert self._snapshot
-        streaming, shapes = self._streaming, self._tracker.known.shapes
+        streaming = self._streaming
+        shapes = self._tracker.known.shapes
         try:
             if self._copy is None:
                 name = streaming.position.to_refresh()[0]
@@ -130,7 +136,9 @@ class SlotStream:
             self._copy[1].close()
         if self._snapshot:
             self._snapshot.close()
-        self._copy, self._snapshot, self._is_at_snapshot = None, None, False
+        self._copy = None
+        self._snapshot = None
+        self._is_at_snapshot = False
 
     def confirm(self, lsn: int) -> None:
         self._connection.confirm(lsn)
@@ -148,7 +156,7 @@ def _commit_lsn(data: bytes) -> int:
 
 
 @contextmanager
-def _lasting() -> Iterator[None]:
+def _permanent_errors() -> Iterator[None]:
     """Turn the server's errors that would recur at the same address of its log into LostChangesError or CaptureError."""
     try:
         yield

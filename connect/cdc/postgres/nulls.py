@@ -37,7 +37,8 @@ class PostgresTable(Table):
         With `is_full`, the log has whole old rows. With `is_deferrable`, two rows can have one key within a transaction.
         """
         super().__init__(schema, name, columns, key)
-        self.is_full, self.is_deferrable = is_full, is_deferrable
+        self.is_full = is_full
+        self.is_deferrable = is_deferrable
 
 
 class NullableWriter:
@@ -49,14 +50,15 @@ class NullableWriter:
     def __init__(
         self, table: Table, writer_of: Callable[[Table], Writer], on_optional: Callable[[Collection[str]], None]
     ) -> None:
-        self._writer_of, self._on_optional = writer_of, on_optional
+        self._writer_of = writer_of
+        self._on_optional = on_optional
         self._is_full = isinstance(table, PostgresTable) and table.is_full
         self._use(table)
 
     def _use(self, table: Table) -> None:
-        required = [place for place, column in enumerate(table.columns) if column.is_required]
-        self._decimals = [place for place in required if table.columns[place].kind.schema.get("name") in DECIMALS]
-        self._has_decimal_key = any(place in table.key_indexes for place in self._decimals)
+        required = [index for index, column in enumerate(table.columns) if column.is_required]
+        self._decimals = [index for index in required if table.columns[index].kind.schema.get("name") in DECIMALS]
+        self._has_decimal_key = any(index in table.key_indexes for index in self._decimals)
         self._required: Callable[[Row], Row] = itemgetter(*required, required[0]) if required else lambda _: ()
         self._table = copy(table)  # a reference to the table itself would keep it in the capture's cache
         self._writer: Writer | None = None  # made for the first event, so that no unused schema is registered
@@ -66,25 +68,28 @@ class NullableWriter:
             self._writer = self._writer_of(self._table)
         return self._writer
 
-    def _relax(self, places: Collection[int]) -> None:
+    def _make_optional(self, indexes: Collection[int]) -> None:
         """Make the columns at these indexes optional, and continue with a new writer."""
-        if places:
+        if indexes:
             table = self._table
-            self._on_optional([table.columns[place].name for place in places])
-            columns = [replace(one, is_required=False) if place in places else one for place, one in enumerate(table.columns)]
+            self._on_optional([table.columns[index].name for index in indexes])
+            columns = [
+                replace(column, is_required=False) if index in indexes else column for index, column in enumerate(table.columns)
+            ]
             self._use(Table(table.schema, table.name, columns, table.key_columns))
 
     def key(self, key: Key) -> bytes:
         if self._has_decimal_key:
             pairs = zip(self._table.key_indexes, key, strict=True)
-            self._relax([place for place, value in pairs if place in self._decimals and value in NO_DIGITS])
+            self._make_optional([index for index, value in pairs if index in self._decimals and value in NO_DIGITS])
         return (self._writer or self._current()).key(key)
 
     def header(self, key: Key) -> bytes:
         return self._current().header(key)
 
     def value(self, event: Event, origin: Origin, address: Address) -> bytes:
-        if (row := event.after) is not None and not NULLS.isdisjoint(self._required(row)):
+        row = event.after
+        if row is not None and not NULLS.isdisjoint(self._required(row)):
             self._check(row, is_whole=True)
         if event.before is not None:
             self._check(event.before, is_whole=self._is_full)
@@ -92,7 +97,9 @@ class NullableWriter:
 
     def _check(self, row: Row, *, is_whole: bool) -> None:
         if is_whole and None in self._required(row):
-            self._relax([place for place, one in enumerate(self._table.columns) if one.is_required and row[place] is None])
-        for place in self._decimals:
-            if row[place] in NO_DIGITS:
-                self._relax([place])
+            self._make_optional(
+                [index for index, column in enumerate(self._table.columns) if column.is_required and row[index] is None]
+            )
+        for index in self._decimals:
+            if row[index] in NO_DIGITS:
+                self._make_optional([index])

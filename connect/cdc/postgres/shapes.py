@@ -66,24 +66,24 @@ class Known:
     tolerated: list[list[str]] = field(default_factory=list)  # tables and effects of problems that are older than the shapes
 
     def encode(self) -> str:
-        found = {
+        stored = {
             "horizon": self.horizon,
-            "shapes": {name: vars(one) for name, one in self.shapes.items()},
+            "shapes": {name: vars(shape) for name, shape in self.shapes.items()},
             "optional": self.optional,
             "tolerated": self.tolerated,
         }
-        return b64encode(zlib.compress(json.dumps(found).encode())).decode()
+        return b64encode(zlib.compress(json.dumps(stored).encode())).decode()
 
     @classmethod
     def decode(cls, text: str) -> Self:
         """Parse the text of `Position.catalog`. Raises CaptureError if its format is unknown."""
         try:
-            found: Any = json.loads(zlib.decompress(b64decode(text)))
+            stored: Any = json.loads(zlib.decompress(b64decode(text)))
             shapes = {
-                name: Shape(**{**one, "columns": {column: Field(*facts) for column, facts in one["columns"].items()}})
-                for name, one in found["shapes"].items()
+                name: Shape(**{**fields, "columns": {column: Field(*facts) for column, facts in fields["columns"].items()}})
+                for name, fields in stored["shapes"].items()
             }
-            return cls(found["horizon"], shapes, found["optional"], found.get("tolerated", []))
+            return cls(stored["horizon"], shapes, stored["optional"], stored.get("tolerated", []))
         except (ValueError, KeyError, TypeError, zlib.error) as error:
             raise CaptureError("the stored position describes its tables in a format that this version does not know") from error
 
@@ -100,7 +100,7 @@ def form_of(type_id: int, modifier: int) -> str:
 
 def shape_of(table: SourceTable, types: Mapping[int, Type]) -> Shape:
     def field_of(column: Attribute) -> Field:
-        facts = sorted({fact for one in types_within(types, column.type_id) for fact in one.facts})
+        facts = sorted({fact for data_type in types_within(types, column.type_id) for fact in data_type.facts})
         return Field(column.number, form_of(column.type_id, column.modifier), column.is_required, column.xmin, facts)
 
     index = table.key_index
@@ -113,7 +113,7 @@ def shape_of(table: SourceTable, types: Mapping[int, Type]) -> Shape:
         is_deferrable=bool(index and index.is_deferrable),
         column_count=table.column_count,
         columns={column.name: field_of(column) for column in table.columns},
-        files={str(one.id): [one.link, one.file] for one in (table.root, *table.partitions)},
+        files={str(relation.id): [relation.link, relation.file] for relation in (table.root, *table.partitions)},
     )
 
 
@@ -151,7 +151,7 @@ def compare(old: Shape, table: SourceTable, types: Mapping[int, Type], evidence:
         return Difference(Damage.OTHER_TABLE, "it was replaced")
     if old.doubt or old.membership != new.membership:
         return Difference(Damage.OTHER_TABLE, old.doubt or "it was not published for some time")
-    is_rewritten = any(old.files.get(name, now)[1] != now[1] for name, now in new.files.items())
+    is_rewritten = any(old.files.get(name, link_and_file)[1] != link_and_file[1] for name, link_and_file in new.files.items())
     if _has_other_key(old, new, is_rewritten=is_rewritten):
         return Difference(Damage.OTHER_TABLE, "its key has changed")
     partitions = _compare_partitions(old, table, evidence)
@@ -195,7 +195,9 @@ def _changed_column(old: Shape, new: Shape, table: SourceTable, types: Mapping[i
     filled = {name for leaf in table.leaves for name in leaf.filled_columns}
     for column in added:
         is_old = column.number <= old.column_count or column.name in old.former
-        has_new_type = any(is_after(xmin, column.xmin) for one in types_within(types, column.type_id) for xmin in one.xmins)
+        has_new_type = any(
+            is_after(xmin, column.xmin) for data_type in types_within(types, column.type_id) for xmin in data_type.xmins
+        )
         if is_old or is_rewritten or has_gap or has_new_type or column.generated or column.name in filled:
             return column.name
     # Without a key, an event identifies its row by all values, so those of a column that was dropped later count, too.
@@ -209,19 +211,23 @@ def _changed_column(old: Shape, new: Shape, table: SourceTable, types: Mapping[i
 
 
 def _compare_partitions(old: Shape, table: SourceTable, evidence: Evidence) -> Difference:
-    now = {str(one.id): one for one in table.partitions}
+    current = {str(partition.id): partition for partition in table.partitions}
     for name, (link, file) in {**old.files, **old.new_files}.items():
         if name == str(old.id):
             continue
-        if name not in now or now[name].link != link:
+        if name not in current or current[name].link != link:
             return Difference(Damage.REMOVED_ROWS, "a partition was detached or dropped")
-        if now[name].file != file and not evidence.has_kept_rows(now[name]):
-            return Difference(Damage.REMOVED_ROWS, f"partition {now[name].sql_name} was emptied or rewritten")
-    added = [one for name, one in now.items() if name not in old.files]
-    has_attached_branch = any(one.kind == "p" and not one.is_born_attached for one in added)
-    attached = [one for one in added if one.kind == "r" and (has_attached_branch or not one.is_born_attached)]
-    if filled := [one for one in attached if not evidence.is_empty(one)]:
-        return Difference(Damage.MISSING_PARTITIONS, f"partition {filled[0].sql_name} was attached", [one.id for one in filled])
+        if current[name].file != file and not evidence.has_kept_rows(current[name]):
+            return Difference(Damage.REMOVED_ROWS, f"partition {current[name].sql_name} was emptied or rewritten")
+    added = [partition for name, partition in current.items() if name not in old.files]
+    has_attached_branch = any(partition.kind == "p" and not partition.is_born_attached for partition in added)
+    attached = [
+        partition for partition in added if partition.kind == "r" and (has_attached_branch or not partition.is_born_attached)
+    ]
+    if filled := [partition for partition in attached if not evidence.is_empty(partition)]:
+        return Difference(
+            Damage.MISSING_PARTITIONS, f"partition {filled[0].sql_name} was attached", [partition.id for partition in filled]
+        )
     return Difference(Damage.NONE)
 
 
@@ -231,7 +237,7 @@ def with_partition(shape: Shape, table: SourceTable | None, partition_id: int, x
     If that partition was since emptied, rewritten or removed, the shape becomes suspect instead. `table` is the current
     definition.
     """
-    found = next((one for one in table.partitions if one.id == partition_id), None) if table else None
-    if found is None or found.file != found.id or (not found.is_born_attached and is_after(found.link, xid)):
+    partition = next((candidate for candidate in table.partitions if candidate.id == partition_id), None) if table else None
+    if partition is None or partition.file != partition.id or (not partition.is_born_attached and is_after(partition.link, xid)):
         return replace(shape, doubt="a new partition was emptied, rewritten or removed")
-    return replace(shape, new_files={**shape.new_files, str(found.id): [found.link, found.file]})
+    return replace(shape, new_files={**shape.new_files, str(partition.id): [partition.link, partition.file]})

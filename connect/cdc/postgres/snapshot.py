@@ -36,7 +36,9 @@ class PostgresSnapshot:
 
     def __init__(self, database: Database, shapes: Mapping[str, Shape], describe: Describe) -> None:
         """Open the snapshot, which waits until the running transactions have ended. `shapes` must not be newer than this call."""
-        self._database, self._shapes, self._describe = database, dict(shapes), describe
+        self._database = database
+        self._shapes = dict(shapes)
+        self._describe = describe
         self._connection = Connection(database.url, database.waits)
         try:
             self.lsn = self._begin()
@@ -67,25 +69,25 @@ class PostgresSnapshot:
         `partitions` limits the rows to these partitions. Raises SnapshotError if the table was altered.
         """
         self._lock(full_name, self._current(full_name)[0])
-        found, types = self._current(full_name)
-        conditions = self._database.row_filter(found)
-        if found.partitions:  # the lock does not prevent ATTACH PARTITION
-            ids = ", ".join(str(one) for one in partitions or [one.id for one in found.partitions])
+        table, types = self._current(full_name)
+        conditions = self._database.row_filter(table)
+        if table.partitions:  # the lock does not prevent ATTACH PARTITION
+            ids = ", ".join(str(partition_id) for partition_id in partitions or [partition.id for partition in table.partitions])
             conditions.append(sql.SQL(f"tableoid = ANY(ARRAY[{ids}]::oid[])"))
         if partitions:  # lets the server skip the others
             bounds = " OR ".join(f"({row[0]})" for row in self._connection.rows(BOUNDS, [list(partitions)]))
             conditions.append(sql.SQL(f"({bounds or 'false'})"))
-        return self._describe(found, types), self._rows(found, query_of(found, after, conditions))
+        return self._describe(table, types), self._rows(table, query_of(table, after, conditions))
 
     def _current(self, full_name: str) -> tuple[SourceTable, Mapping[int, Type]]:
         """Return the table's current definition and types. Raises SnapshotError if it differs from its shape."""
         shape = self._shapes[full_name]
         catalog = self._database.catalog(["*"], only=shape.id)
-        found = catalog.find(full_name)
-        if found is None or not shape.is_like(shape_of(found, catalog.types)):
+        table = catalog.find(full_name)
+        if table is None or not shape.is_like(shape_of(table, catalog.types)):
             self._database.waits.notice(f"{full_name} was altered after the copy began; the copy continues with a new snapshot")
             raise SnapshotError
-        return found, catalog.types
+        return table, catalog.types
 
     def _lock(self, full_name: str, table: SourceTable) -> None:
         try:
@@ -129,7 +131,7 @@ def query_of(table: SourceTable, after: Key | None, conditions: Sequence[sql.Com
     """Build the SELECT for a table's rows that meet the conditions, in key order and after the key `after`, if any."""
     key = [sql.Identifier(name) for name in table.key]
     if after:
-        conditions = [*conditions, is_greater(table.key_attributes, key, [sql.Literal(one) for one in after])]
+        conditions = [*conditions, is_greater(table.key_attributes, key, [sql.Literal(value) for value in after])]
     query = _selection(table, conditions)
     return query + sql.SQL(" ORDER BY ") + sql.SQL(", ").join(key) if key else query
 

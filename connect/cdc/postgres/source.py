@@ -52,13 +52,13 @@ class PostgresSource:
         catalog = self._tracker.read()
         names = [table.full_name for table in catalog.tables]
         missing = [pattern for pattern in self._config.tables if not any(matches([pattern], name) for name in names)]
-        found = [
+        findings = [
             *self._database.findings(),
             *(Finding(pattern, "refused", "no table has this name; views and partitions do not count") for pattern in missing),
             *(problem.finding() for problem in self._tracker.problems()),
             *self._name_findings(),
         ]
-        return with_ok(names, found)
+        return with_ok(names, findings)
 
     def _name_findings(self) -> list[Finding]:
         columns = {table.full_name: [column.name for column in table.columns] for table in self._tracker.catalog.tables}
@@ -86,7 +86,8 @@ class PostgresSource:
 
     def start(self, stored: Position | None, store: Store) -> Position:
         """Bring the publication and the slot in line with the stored position, and return the position to start from."""
-        database, tracker = self._database, self._tracker
+        database = self._database
+        tracker = self._tracker
         if database.is_standby():
             raise DatabaseError("the database is a standby; the capture continues when it is promoted")
         listed = [table.full_name for table in tracker.catalog.tables]
@@ -99,7 +100,7 @@ class PostgresSource:
         else:
             database.drop_slot()  # what an earlier start has left
             # A capture that fails later would leave a slot, for which the server keeps its log.
-            for finding in (*(one for one in database.findings() if one.sql), *self._name_findings()):
+            for finding in (*(candidate for candidate in database.findings() if candidate.sql), *self._name_findings()):
                 if finding.verdict == "refused":
                     raise CaptureError(str(finding))
         log_id = str(database.timeline())  # fails if the user may not replicate
@@ -130,11 +131,12 @@ class PostgresSource:
                     self._tracker.doubt(name, "it could not be captured for some time")
         if store:
             store(self._tracker.saved(position))
-        raise CaptureError(_sentence(refused) + remark)
+        raise CaptureError(_refusal_message(refused) + remark)
 
     def _withdraw(self, catalog: Catalog, problems: Sequence[Problem]) -> str:
         """Unpublish the tables in which the publication blocks writes, and return a remark to append to the error."""
-        names, publication = {one.table for one in problems if one.effect is Effect.BLOCKS_WRITES}, self._database.publication
+        names = {problem.table for problem in problems if problem.effect is Effect.BLOCKS_WRITES}
+        publication = self._database.publication
         tables = [table.root.sql_name for table in catalog.tables if table.full_name in names and table.membership]
         if not tables or not catalog.publication:
             return ""
@@ -167,9 +169,9 @@ class PostgresSource:
         return "" if self._database.has_publication() else f"publication {self._database.publication} does not exist"
 
     def scan(self, full_name: str, stored: Position) -> tuple[Table, Rows]:
-        found = self._tracker.catalog.find(full_name)
-        assert found, full_name
-        return self._tracker.table_of(found, self._tracker.catalog.types), scan(self._database, found)
+        table = self._tracker.catalog.find(full_name)
+        assert table, full_name
+        return self._tracker.table_of(table, self._tracker.catalog.types), scan(self._database, table)
 
     def snapshot(self) -> PostgresSnapshot:
         return PostgresSnapshot(self._database, self._tracker.known.shapes, self._tracker.table_of)
@@ -199,10 +201,10 @@ class PostgresSource:
 
         If the table has another key now, the result does not matter: the table is copied again.
         """
-        found = self._tracker.catalog.find(table.full_name)
-        if found and found.key == table.key_columns and len(key) == len(last):
+        current = self._tracker.catalog.find(table.full_name)
+        if current and current.key == table.key_columns and len(key) == len(last):
             with suppress(CaptureError):  # a value that the type does not have any more
-                return self._database.is_up_to(found.key_attributes, key, last)
+                return self._database.is_up_to(current.key_attributes, key, last)
         assert self._stream
         self._stream.decoder.doubt(table.full_name, "its key has changed")
         return True
@@ -224,7 +226,8 @@ class PostgresSource:
         return slot.lag_bytes if slot else None
 
     def status(self, stored: Position | None) -> Status:
-        slot, is_running = self._database.find_slot(), self._database.is_turn_taken()
+        slot = self._database.find_slot()
+        is_running = self._database.is_turn_taken()
         if stored is None:
             return Status("starting" if is_running else "not started", None)
         is_streaming = bool(slot and slot.is_active and is_running)
@@ -246,6 +249,6 @@ class PostgresSource:
         self._database.close()
 
 
-def _sentence(refused: Sequence[Problem]) -> str:
+def _refusal_message(refused: Sequence[Problem]) -> str:
     more = f"; `quorumlog cdc check` shows {len(refused) - REFUSALS_MAX} more" if len(refused) > REFUSALS_MAX else ""
     return "; ".join(str(problem.finding()) for problem in refused[:REFUSALS_MAX]) + more

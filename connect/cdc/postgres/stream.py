@@ -16,7 +16,8 @@ class Messages:
     """
 
     def __init__(self, streaming: Streaming, table_of: Callable[[pgoutput.Relation], Table | None]) -> None:
-        self.streaming, self._table_of = streaming, table_of
+        self.streaming = streaming
+        self._table_of = table_of
         self._relations: dict[int, pgoutput.Relation] = {}
         self._tables: dict[int, Table] = {}
 
@@ -56,7 +57,7 @@ class Messages:
         """Ignore the name of a type: the catalog describes it more fully."""
 
     def _on_truncate(self, relation_ids: tuple[int, ...], address: Address) -> None:
-        tables = [self._tables.get(one) or self._describe(one) for one in relation_ids]
+        tables = [self._tables.get(relation_id) or self._describe(relation_id) for relation_id in relation_ids]
         self.streaming.on_truncate([table for table in tables if table], address)
 
     def _address(self, lsn: int) -> Address:

@@ -25,9 +25,10 @@ class Tracker:
     """
 
     def __init__(self, database: Database, config: Config) -> None:
-        self._database, self._config = database, config
+        self._database = database
+        self._config = config
         self.truncated: dict[str, int] = {}  # the transaction of each table's last published TRUNCATE
-        self._told: set[str] = set()
+        self._sent_notices: set[str] = set()
         self._read_after = 0.0
         self.catalog = self.read()
         self.known = Known(self.catalog.horizon)
@@ -41,14 +42,17 @@ class Tracker:
 
     def problems(self) -> list[Problem]:
         """Return the problems in the last catalog, with tolerated ones reduced to warnings."""
-        found = problems_of(self.catalog, self._config, self._database.publication)
+        problems = problems_of(self.catalog, self._config, self._database.publication)
         tolerated = self.known.tolerated
-        return [replace(one, effect=Effect.WARNING) if [one.table, one.effect.name] in tolerated else one for one in found]
+        return [
+            replace(problem, effect=Effect.WARNING) if [problem.table, problem.effect.name] in tolerated else problem
+            for problem in problems
+        ]
 
     def tell(self, text: str) -> None:
         """Send a notice to the operator, unless this tracker has sent it before."""
-        if text not in self._told:
-            self._told.add(text)
+        if text not in self._sent_notices:
+            self._sent_notices.add(text)
             self._database.waits.notice(text)
 
     def saved(self, position: Position) -> Position:
@@ -59,7 +63,9 @@ class Tracker:
 
     def table_of(self, table: SourceTable, types: Mapping[int, Type]) -> PostgresTable:
         """Build the `Table` with which the copied rows of a catalog table are encoded."""
-        columns = [Column(one.name, kind_of(types, one.type_id, one.modifier), one.is_required) for one in table.columns]
+        columns = [
+            Column(column.name, kind_of(types, column.type_id, column.modifier), column.is_required) for column in table.columns
+        ]
         return PostgresTable(table.schema, table.name, self.compatible(table.full_name, columns), table.key)
 
     def compatible(self, name: str, columns: Sequence[Column]) -> list[Column]:
@@ -83,12 +89,12 @@ class Tracker:
 
         A position without shapes gets the current ones.
         """
-        found = [[one.table, one.effect.name] for one in self.problems() if one.effect in TOLERABLE]
+        tolerable = [[problem.table, problem.effect.name] for problem in self.problems() if problem.effect in TOLERABLE]
         if stored.catalog:
             self.known = Known.decode(stored.catalog)
-            self.known.tolerated = [one for one in self.known.tolerated if one in found]
+            self.known.tolerated = [entry for entry in self.known.tolerated if entry in tolerable]
         else:
-            self.known.tolerated = [[name, effect] for name, effect in found if not name or name in stored.tables]
+            self.known.tolerated = [[name, effect] for name, effect in tolerable if not name or name in stored.tables]
             for table in self.catalog.tables:
                 if table.full_name in stored.tables:
                     self._record(table)
@@ -135,17 +141,20 @@ class Tracker:
 
     def is_refused(self) -> bool:
         """Return whether the capture must stop: its publication is gone, or a problem affects a captured table."""
-        found = refusals(self.problems(), lambda _: False)
-        return self.catalog.publication is None or any(not one.table or one.table in self.known.shapes for one in found)
+        refused = refusals(self.problems(), lambda _: False)
+        return self.catalog.publication is None or any(
+            not problem.table or problem.table in self.known.shapes for problem in refused
+        )
 
     def is_changed(self, position: Position) -> bool:
         """Return whether a table is new or gone, or differs from its shape, so that a review is needed."""
-        now = {table.full_name: shape_of(table, self.catalog.types) for table in self.catalog.tables}
+        current = {table.full_name: shape_of(table, self.catalog.types) for table in self.catalog.tables}
         return bool(self._new_tables(position)) or any(
-            name not in now or name not in self.known.shapes or self._bare(name) != now[name] for name in position.tables
+            name not in current or name not in self.known.shapes or self._shape_without_history(name) != current[name]
+            for name in position.tables
         )
 
-    def _bare(self, name: str) -> Shape:
+    def _shape_without_history(self, name: str) -> Shape:
         """Return the table's shape without the history that `shape_of` does not produce."""
         return replace(self.known.shapes[name], former=[], stale_partitions=[])
 
@@ -155,7 +164,7 @@ class Tracker:
         A refused one is included, and so stops the capture, only if its topic has events.
         """
         names = [table.full_name for table in self.catalog.tables if table.full_name not in position.tables]
-        refused = {one.table: one for one in refusals(self.problems(), lambda _: True)} if names else {}
+        refused = {problem.table: problem for problem in refusals(self.problems(), lambda _: True)} if names else {}
         for name in names:
             if name in refused and name not in position.stale:
                 self.tell(f"not captured: {refused[name].finding()}")
@@ -180,7 +189,8 @@ class Tracker:
         return self.saved(position), before != set(position.tables) or bool(self._new_tables(position))
 
     def _review_table(self, position: Position, table: SourceTable) -> Position:
-        name, old = table.full_name, self.known.shapes[table.full_name]
+        name = table.full_name
+        old = self.known.shapes[table.full_name]
 
         def has_kept_rows(partition: Relation) -> bool:
             return partition.xmin == self.truncated.get(name) or bool(
@@ -188,25 +198,27 @@ class Tracker:
             )
 
         evidence = Evidence(has_kept_rows, is_empty=lambda partition: self._database.has_rows(partition) is False)
-        found = compare(old, table, self.catalog.types, evidence)
-        self.known.shapes[name] = advanced(old, shape_of(table, self.catalog.types), found)
-        return self._repair(position, table, found) if found.damage else position
+        difference = compare(old, table, self.catalog.types, evidence)
+        self.known.shapes[name] = advanced(old, shape_of(table, self.catalog.types), difference)
+        return self._repair(position, table, difference) if difference.damage else position
 
-    def _repair(self, position: Position, table: SourceTable, found: Difference) -> Position:
+    def _repair(self, position: Position, table: SourceTable, difference: Difference) -> Position:
         """Schedule a refresh or a new copy of a changed table, or only warn if the settings forbid that."""
-        name, config, notice = table.full_name, self._config, self._database.waits.notice
-        is_optional = found.damage < Damage.OTHER_TABLE
+        name = table.full_name
+        config = self._config
+        notice = self._database.waits.notice
+        is_optional = difference.damage < Damage.OTHER_TABLE
         if is_optional and not (config.recopy and (config.truncates or table.key)):
             setting = "truncates" if config.recopy else "recopy"
-            notice(f"warning: {name}: {found.reason}; its topic may differ from it, because {setting} is false")
+            notice(f"warning: {name}: {difference.reason}; its topic may differ from it, because {setting} is false")
             return position
-        keeps_rows = found.damage >= Damage.REMOVED_ROWS and not config.truncates
+        keeps_rows = difference.damage >= Damage.REMOVED_ROWS and not config.truncates
         remark = "; its topic keeps removed rows, because truncates is false" if keeps_rows else ""
-        notice(f"{name} is copied again: {found.reason}{remark}")
-        can_refresh = found.damage < Damage.REMOVED_ROWS or (is_optional and not config.truncates)
+        notice(f"{name} is copied again: {difference.reason}{remark}")
+        can_refresh = difference.damage < Damage.REMOVED_ROWS or (is_optional and not config.truncates)
         if not (can_refresh and table.key and position.is_copied(name)):
             return self._forget(position, [name])
-        return self.refresh(position, name, found.partitions)
+        return self.refresh(position, name, difference.partitions)
 
     def refresh(self, position: Position, name: str, partitions: Sequence[int] = ()) -> Position:
         """Return the position with the rows of the table, or of these partitions, scheduled to be published again."""

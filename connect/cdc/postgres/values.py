@@ -60,20 +60,20 @@ def kind_of(types: Mapping[int, Type], type_id: int, modifier: int) -> Kind:
 
     Types without a rule of their own are text, as PostgreSQL writes them.
     """
-    found = types.get(type_id)
-    if found is None:
+    data_type = types.get(type_id)
+    if data_type is None:
         return TEXT
-    if found.kind == "d":
-        return kind_of(types, found.base_id, found.modifier if modifier == -1 else modifier)
-    if found.kind == "e":
-        return named("string", "io.debezium.data.Enum", str, UNAVAILABLE, allowed=",".join(found.labels))
-    if found.category == "A" and found.element_id:
-        element = types.get(found.element_id)
-        delimiter = " " if found.name in VECTORS else element.delimiter if element else ","
-        return _array(kind_of(types, found.element_id, modifier), delimiter)
-    if found.kind != "b":  # a composite type can have the name of a built-in one
+    if data_type.kind == "d":
+        return kind_of(types, data_type.base_id, data_type.modifier if modifier == -1 else modifier)
+    if data_type.kind == "e":
+        return named("string", "io.debezium.data.Enum", str, UNAVAILABLE, allowed=",".join(data_type.labels))
+    if data_type.category == "A" and data_type.element_id:
+        element = types.get(data_type.element_id)
+        delimiter = " " if data_type.name in VECTORS else element.delimiter if element else ","
+        return _array(kind_of(types, data_type.element_id, modifier), delimiter)
+    if data_type.kind != "b":  # a composite type can have the name of a built-in one
         return TEXT
-    match found.name:
+    match data_type.name:
         case "numeric":
             return _numeric(modifier)
         case "money":
@@ -90,7 +90,7 @@ def kind_of(types: Mapping[int, Type], type_id: int, modifier: int) -> Kind:
             digits = 6 if modifier == -1 else modifier
             return named("string", "io.debezium.time.ZonedTimestamp", lambda text: times.zoned_timestamp(text, digits))
         case "bit" | "varbit":
-            return _bits(modifier, is_varying=found.name == "varbit")
+            return _bits(modifier, is_varying=data_type.name == "varbit")
         case "point":
             return point(_point)
         case name:
@@ -101,11 +101,11 @@ def _array(element: Kind, delimiter: str) -> Kind:
     def convert(text: str) -> list[Any]:
         return [None if item is None else element.convert(item) for item in parse_array(text, delimiter)]
 
-    unavailable = _marks(element) if element.unavailable is None else [element.unavailable]
+    unavailable = _array_placeholder(element) if element.unavailable is None else [element.unavailable]
     return Kind({"type": "array", "items": {**element.schema, "optional": True}}, convert, unavailable)
 
 
-def _marks(element: Kind) -> list[Any]:
+def _array_placeholder(element: Kind) -> list[Any]:
     """Return the placeholder for an unchanged array whose element type has no placeholder of its own."""
     match element.schema["type"]:
         case "string":
@@ -130,7 +130,8 @@ def _numeric(modifier: int) -> Kind:
         fields = [simple("scale", "int32"), simple("value", "bytes")]
         semantic = {"name": "io.debezium.data.VariableScaleDecimal", "version": 1, "doc": "Variable scaled decimal"}
         return Kind({"type": "struct", "fields": fields, **semantic}, _variable_decimal, {"scale": 0, "value": MARK})
-    precision, scale = (modifier - 4) >> 16, (((modifier - 4) & 0x7FF) ^ 0x400) - 0x400
+    precision = (modifier - 4) >> 16
+    scale = (((modifier - 4) & 0x7FF) ^ 0x400) - 0x400
     # Avro needs a scale from 0 to the precision. Both numeric(3,-2) and numeric(3,5) are written with five digits.
     return replace(decimal(max(precision, scale, precision - scale), max(scale, 0)), unavailable=MARK)
 

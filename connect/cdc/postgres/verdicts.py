@@ -48,12 +48,12 @@ def creation(publication: str, version: int) -> str:
 
 def problems_of(catalog: Catalog, config: Config, publication: str) -> list[Problem]:
     """Return all problems with the publication and the tables, in the order in which their SQL must run."""
-    found = list(_of_publication(catalog, config, publication))
+    problems = list(_publication_problems(catalog, config, publication))
     for table in catalog.tables:
-        own = [*_of_identity(catalog, config, table, publication), *_of_rows(catalog, table, publication)]
-        found += [*own, *_of_membership(catalog, table, publication, own)]
-    found = [_allowed(one, catalog, config) if one.effect is Effect.LOSES_CHANGES else one for one in found]
-    return found + [Problem(name, Effect.WARNING, "it is unlogged, so it is left out") for name in catalog.unlogged]
+        table_problems = [*_identity_problems(catalog, config, table, publication), *_row_problems(catalog, table, publication)]
+        problems += [*table_problems, *_membership_problems(catalog, table, publication, table_problems)]
+    problems = [_allowed(problem, catalog, config) if problem.effect is Effect.LOSES_CHANGES else problem for problem in problems]
+    return problems + [Problem(name, Effect.WARNING, "it is unlogged, so it is left out") for name in catalog.unlogged]
 
 
 def _allowed(problem: Problem, catalog: Catalog, config: Config) -> Problem:
@@ -66,47 +66,50 @@ def _allowed(problem: Problem, catalog: Catalog, config: Config) -> Problem:
 
 def refusals(problems: Sequence[Problem], needs_copy: Callable[[str], bool]) -> list[Problem]:
     """Return the problems that stop a capture. One that only blocks a copy counts if its table needs a copy."""
-    lasting = (one for one in problems if one.effect is not Effect.WARNING)
-    return [one for one in lasting if one.effect is not Effect.BLOCKS_COPY or needs_copy(one.table)]
+    lasting = (problem for problem in problems if problem.effect is not Effect.WARNING)
+    return [problem for problem in lasting if problem.effect is not Effect.BLOCKS_COPY or needs_copy(problem.table)]
 
 
-def _of_publication(catalog: Catalog, config: Config, name: str) -> Iterator[Problem]:
-    found = catalog.publication
-    if found is None:
+def _publication_problems(catalog: Catalog, config: Config, name: str) -> Iterator[Problem]:
+    publication = catalog.publication
+    if publication is None:
         if not (catalog.may_create and all(table.is_owned for table in catalog.tables)):
             sql = f"{creation(name, catalog.version)}; ALTER PUBLICATION {name} OWNER TO {catalog.sql_user};"
             yield Problem("", Effect.BLOCKS_START, f"a superuser must create publication {name} for this user", sql)
-    elif found.is_for_all_tables:
+    elif publication.is_for_all_tables:
         reason = f"publication {name} is for all tables; remove it with `quorumlog cdc delete`"
         yield Problem("", Effect.BLOCKS_START, reason)
     elif (
-        not found.has_all_changes
-        or (config.truncates and not found.has_truncates)
-        or (not found.is_via_root and any(table.root.kind == "p" for table in catalog.tables))
+        not publication.has_all_changes
+        or (config.truncates and not publication.has_truncates)
+        or (not publication.is_via_root and any(table.root.kind == "p" for table in catalog.tables))
     ):
         sql = f"ALTER PUBLICATION {name} SET ({ALL_CHANGES});"
         yield Problem("", Effect.LOSES_CHANGES, f"publication {name} leaves out changes", sql)
 
 
-def _of_membership(catalog: Catalog, table: SourceTable, publication: str, others: Sequence[Problem]) -> Iterator[Problem]:
-    found = catalog.publication
-    if table.membership or (table.is_owned and (found is None or found.is_owned)):
+def _membership_problems(catalog: Catalog, table: SourceTable, publication: str, others: Sequence[Problem]) -> Iterator[Problem]:
+    existing = catalog.publication
+    if table.membership or (table.is_owned and (existing is None or existing.is_owned)):
         return
-    harms = [one.sql for one in others if one.effect is Effect.BLOCKS_WRITES]
+    fixes = [problem.sql for problem in others if problem.effect is Effect.BLOCKS_WRITES]
     # These statements must be harmless by themselves.
-    sql = " ".join([*harms, f"ALTER PUBLICATION {publication} ADD TABLE {table.sql_only};"]) if all(harms) else ""
+    sql = " ".join([*fixes, f"ALTER PUBLICATION {publication} ADD TABLE {table.sql_only};"]) if all(fixes) else ""
     yield Problem(table.full_name, Effect.BLOCKS_START, f"only an owner of the table and of {publication} can publish it", sql)
 
 
-def _of_identity(catalog: Catalog, config: Config, table: SourceTable, publication: str) -> Iterator[Problem]:
-    root, name = table.root, table.full_name
-    leaves = [one for one in table.leaves if one.kind == "r"]
+def _identity_problems(catalog: Catalog, config: Config, table: SourceTable, publication: str) -> Iterator[Problem]:
+    root = table.root
+    name = table.full_name
+    leaves = [relation for relation in table.leaves if relation.kind == "r"]
     key = root.identity_index or root.primary_key
     if key and not _is_published(catalog, root, key.columns):
         key = None
-    blocked = {one.sql_name: reason for one in leaves if (reason := _why_blocked(catalog, one))}
-    unusable = [one for one in (root, *leaves) if not _identifies(one, key.columns if key else None)]
-    sql = _identity_sql(catalog, table, [one for one in (root, *leaves) if one in unusable or one.sql_name in blocked])
+    blocked = {relation.sql_name: reason for relation in leaves if (reason := _why_blocked(catalog, relation))}
+    unusable = [relation for relation in (root, *leaves) if not _identifies(relation, key.columns if key else None)]
+    sql = _identity_sql(
+        catalog, table, [relation for relation in (root, *leaves) if relation in unusable or relation.sql_name in blocked]
+    )
     if catalog.version >= GENERATED_VERSION and not catalog.can_have_generated and "s" in root.generated.values():
         sql = f"ALTER PUBLICATION {publication} SET ({GENERATED}); {sql}".strip()
     is_append_only = matches(config.append_only_tables, name)
@@ -114,8 +117,10 @@ def _of_identity(catalog: Catalog, config: Config, table: SourceTable, publicati
         where = "" if root.sql_name in blocked else f" in {some_of(list(blocked), NAMES_MAX)}"
         reason = f"UPDATE and DELETE fail{where} while the table is captured, because {next(iter(blocked.values()))}"
         yield Problem(name, Effect.WARNING if is_append_only else Effect.BLOCKS_WRITES, reason, sql)
-    if unusable and (not blocked or (is_append_only and any(one.sql_name not in blocked for one in unusable if one.kind == "r"))):
-        names = some_of(list(dict.fromkeys(one.sql_name for one in unusable)), NAMES_MAX)
+    if unusable and (
+        not blocked or (is_append_only and any(relation.sql_name not in blocked for relation in unusable if relation.kind == "r"))
+    ):
+        names = some_of(list(dict.fromkeys(relation.sql_name for relation in unusable)), NAMES_MAX)
         reason = f"the replica identity of {names} does not give events a key, nor whole rows"
         yield Problem(name, Effect.LOSES_CHANGES, reason, sql)
     if root.kind == "p" and (root.primary_key is None or root.primary_key.is_deferrable) and not is_append_only:
@@ -125,7 +130,8 @@ def _of_identity(catalog: Catalog, config: Config, table: SourceTable, publicati
 
 def _why_blocked(catalog: Catalog, relation: Relation) -> str:
     """Return why the server would refuse UPDATE and DELETE on the published relation, or an empty text."""
-    index, primary = relation.identity_index, relation.primary_key
+    index = relation.identity_index
+    primary = relation.primary_key
     if relation.identity == "f" or index:
         is_fine = catalog.version < GENERATED_VERSION or _is_published(catalog, relation, index.columns if index else None)
         return "" if is_fine else "its replica identity contains a generated column that is not published"
@@ -148,7 +154,8 @@ def _identifies(relation: Relation, key: Sequence[str] | None) -> bool:
 
 def _identity_sql(catalog: Catalog, table: SourceTable, wrong: Sequence[Relation]) -> str:
     """Return the SQL that gives the `wrong` relations a usable replica identity, or an empty text if none helps."""
-    root, primary = table.root, table.root.primary_key
+    root = table.root
+    primary = table.root.primary_key
     has_key = primary and not primary.is_deferrable and _is_published(catalog, root, primary.columns)
     if has_key and (root in wrong or root.identity != "i"):
         identity = "DEFAULT"
@@ -157,12 +164,16 @@ def _identity_sql(catalog: Catalog, table: SourceTable, wrong: Sequence[Relation
     else:
         return ""
     # If the table gets another key, the identities of its other partitions no longer fit.
-    names = dict.fromkeys(one.sql_name for one in ((root, *table.leaves) if root in wrong else wrong) if one.kind != "f")
+    names = dict.fromkeys(
+        relation.sql_name for relation in ((root, *table.leaves) if root in wrong else wrong) if relation.kind != "f"
+    )
     return " ".join(f"ALTER TABLE {name} REPLICA IDENTITY {identity};" for name in names)
 
 
-def _of_rows(catalog: Catalog, table: SourceTable, publication: str) -> Iterator[Problem]:
-    name, root, user = table.full_name, table.root, catalog.sql_user
+def _row_problems(catalog: Catalog, table: SourceTable, publication: str) -> Iterator[Problem]:
+    name = table.full_name
+    root = table.root
+    user = catalog.sql_user
     for leaf in table.leaves:
         if leaf.kind == "f":
             yield Problem(name, Effect.LOSES_CHANGES, f"partition {leaf.sql_name} is a foreign table, which has no log")
