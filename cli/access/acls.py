@@ -83,9 +83,9 @@ def list_acls(user: str | None, resource: Resource | None, operation: Operation 
     \b
     quorumlog acls list --resource topic:orders
     """
-    found = admin.acls.describe(_filter(user, resource, operation))
-    print_rows([_row(acl) for acl in found], output, columns=COLUMNS)
-    for acl in found:
+    matching = admin.acls.describe(_filter(user, resource, operation))
+    print_rows([_row(acl) for acl in matching], output, columns=COLUMNS)
+    for acl in matching:
         if problem := spelling.of_acl(acl):
             notify(f'warning: "{sentence(acl)}" may never apply: {problem}')
 
@@ -140,7 +140,7 @@ def create_acls(
 
     For example: quorumlog acls create --user alice --operation read --resource topic:orders --resource group:billing
     """
-    actions = [(one, named) for named in resources for one in operations]
+    actions = [(operation, resource) for resource in resources for operation in operations]
     wanted = acls_for(users, actions, is_prefix=is_prefix, deny=deny, host=host)
     for acl in wanted:
         if problem := without_meaning(acl.operation, acl.resource_type):
@@ -148,13 +148,13 @@ def create_acls(
         if not as_written:
             refuse(spelling.of_acl(acl))
     policy = read_policy(admin)  # read it first: the new ACLs may revoke the permission to read it
-    of_tenants = beyond_tenants(admin, wanted) if policy is not None and policy.is_enforced else []
+    tenant_warnings = beyond_tenants(admin, wanted) if policy is not None and policy.is_enforced else []
     if deny or (policy is not None and policy.allow_without_acl):  # then the first ACL of a resource excludes all others
         warn_of_dependents(admin, new_acls=wanted)
     if may(f"create {counted(len(wanted), 'ACL')}: {'; '.join(map(sentence, wanted))}", dry_run=dry_run, yes=yes or not deny):
         admin.acls.create(wanted)
         say(*map(sentence, wanted))
-    for warning in (*without_effect(wanted, policy), *of_tenants):
+    for warning in (*without_effect(wanted, policy), *tenant_warnings):
         notify(f"warning: {warning}")
 
 
@@ -183,21 +183,21 @@ def delete_acls(
     """
     if is_all is bool(user or resource or operation):
         raise click.UsageError("give --user, --resource or --operation, or --all alone")
-    found = admin.acls.describe(_filter(user, resource, operation))
-    if not found:
+    matching = admin.acls.describe(_filter(user, resource, operation))
+    if not matching:
         raise click.ClickException("there is no such ACL")
-    print_rows([_row(acl) for acl in found], output, columns=COLUMNS)
-    warn_of_dependents(admin, acls=found)
+    print_rows([_row(acl) for acl in matching], output, columns=COLUMNS)
+    warn_of_dependents(admin, acls=matching)
     if not may(
-        f"delete {'this ACL' if len(found) == 1 else f'these {len(found)} ACLs'}",
+        f"delete {'this ACL' if len(matching) == 1 else f'these {len(matching)} ACLs'}",
         dry_run=dry_run,
         yes=yes,
         output=output,
         also_scripts=True,
     ):
         return
-    admin.acls.delete(found)
-    click.echo(f"{len(found)} deleted", err=True)
+    admin.acls.delete(matching)
+    click.echo(f"{len(matching)} deleted", err=True)
 
 
 @acls.command()

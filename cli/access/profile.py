@@ -39,11 +39,11 @@ def list_profiles(output: str) -> None:
         {
             "name": name,
             "current": name == profiles.current,
-            "addresses": held.get(ADDRESSES),
-            "protocol": protocol_of(held),
-            "user": held.get("sasl.username"),
+            "addresses": properties.get(ADDRESSES),
+            "protocol": protocol_of(properties),
+            "user": properties.get("sasl.username"),
         }
-        for name, held in sorted(profiles.by_name.items())
+        for name, properties in sorted(profiles.by_name.items())
     ]
     print_rows(rows, output, columns=COLUMNS)
 
@@ -57,9 +57,9 @@ def show(name: str, output: str) -> None:
     \b
     quorumlog profile describe prod
     """
-    held = dict(sorted(without_secrets(Profiles.load().get(name)).items()))
-    rows = [{"property": key, "value": value} for key, value in held.items()]
-    print_rows(rows, output, columns=("property", "value"), data=held)
+    properties = dict(sorted(without_secrets(Profiles.load().get(name)).items()))
+    rows = [{"property": key, "value": value} for key, value in properties.items()]
+    print_rows(rows, output, columns=("property", "value"), data=properties)
 
 
 @profile.command("alter")
@@ -83,10 +83,10 @@ def set_profile(name: str, properties: tuple[tuple[str, str], ...], file: Path |
     """
     profiles = Profiles.load()
     password = {"sasl.password": read_password()} if prompts else {}
-    held = {**profiles.by_name.get(name, {}), **(read_file(file) if file else {}), **canonical(dict(properties)), **password}
-    held = {key: _absolute(value) if key.endswith(".location") else value for key, value in held.items() if value}
-    read_security(held)
-    profiles.by_name[name] = held
+    merged = {**profiles.by_name.get(name, {}), **(read_file(file) if file else {}), **canonical(dict(properties)), **password}
+    merged = {key: _absolute(value) if key.endswith(".location") else value for key, value in merged.items() if value}
+    read_security(merged)
+    profiles.by_name[name] = merged
     profiles.current = profiles.current or name
     profiles.save()
     click.echo(f"profile {name!r} is kept in {profiles.path}{' and in use' * (profiles.current == name)}")

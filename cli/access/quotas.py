@@ -33,10 +33,11 @@ def entity_of(options: Mapping[str, Any]) -> Entity:
     """
     entity: dict[str, str | None] = {}
     for kind in TYPES:
-        name, is_each = options[kind.replace("-", "_")], options[f"{kind.replace('-', '_')}_default"]
-        if name is not None and is_each:
+        name = options[kind.replace("-", "_")]
+        is_default = options[f"{kind.replace('-', '_')}_default"]
+        if name is not None and is_default:
             raise click.UsageError(f"give --{kind} or --{kind}-default, not both")
-        if name is not None or is_each:
+        if name is not None or is_default:
             entity[kind] = name
     if "ip" in entity and len(entity) > 1:
         raise click.UsageError("an address has quotas of its own: give --ip without --user and --client-id")
@@ -82,7 +83,7 @@ def list_quotas(admin: Admin, output: str, **options: Any) -> None:
 @admin_option
 def set_quotas(limits: tuple[tuple[str, float], ...], as_written: bool, admin: Admin, **options: Any) -> None:
     """Set quotas of an entity: quorumlog quotas alter --user alice producer_byte_rate=10MB/s"""
-    entity = _required(options)
+    entity = _required_entity(options)
     if not as_written:
         entity = as_node_knows(entity)
         refuse(misspelling(entity))
@@ -102,16 +103,16 @@ def delete_quotas(keys: tuple[str, ...], dry_run: bool, yes: bool, admin: Admin,
     quorumlog quotas delete --user alice producer_byte_rate
     """
     client = admin.quotas
-    entity = _stored(client, _required(options), is_strict=True)
-    held = [limit.key for limit in client.describe(entity, strict=True)]
-    if missing := [key for key in keys or held[:1] or ("quota",) if key not in held]:
+    entity = _stored(client, _required_entity(options), is_strict=True)
+    existing_keys = [limit.key for limit in client.describe(entity, strict=True)]
+    if missing := [key for key in keys or existing_keys[:1] or ("quota",) if key not in existing_keys]:
         raise click.ClickException(f"{_title(entity)} has no {missing[0]}")
-    if may_remove(f"{', '.join(keys or held)} of {_title(entity)}", dry_run=dry_run, yes=yes):
-        client.alter(entity, dict.fromkeys(keys or held))
-        click.echo(f"{_title(entity)}: deleted {', '.join(keys or held)}")
+    if may_remove(f"{', '.join(keys or existing_keys)} of {_title(entity)}", dry_run=dry_run, yes=yes):
+        client.alter(entity, dict.fromkeys(keys or existing_keys))
+        click.echo(f"{_title(entity)}: deleted {', '.join(keys or existing_keys)}")
 
 
-def _required(options: Mapping[str, Any]) -> Entity:
+def _required_entity(options: Mapping[str, Any]) -> Entity:
     """Return the quota entity that the options select. Raises UsageError if they select none."""
     entity = entity_of(options)
     if not entity:
@@ -124,8 +125,8 @@ def _stored(client: Quotas, entity: Entity, *, is_strict: bool) -> Entity:
 
     That is the spelling that nodes use, unless quotas exist under the name as written: those must stay removable.
     """
-    known = as_node_knows(entity)
-    return entity if known == entity or client.describe(entity, strict=is_strict) else known
+    normalized = as_node_knows(entity)
+    return entity if normalized == entity or client.describe(entity, strict=is_strict) else normalized
 
 
 def _row(limit: Limit) -> dict[str, Any]:

@@ -46,8 +46,8 @@ def create(owner: str | None, renewers: tuple[str, ...], lifetime: int | None, a
     """
     if lifetime == 0:
         raise click.BadParameter("a token must live for some time; omit the option for the longest", param_hint="--lifetime")
-    made = admin.tokens.create(owner=owner, renewers=renewers, lifetime_ms=lifetime)
-    row = {"id": made.id, "password": made.password, "expires": utc_text(made.expires_ms)}
+    token = admin.tokens.create(owner=owner, renewers=renewers, lifetime_ms=lifetime)
+    row = {"id": token.id, "password": token.password, "expires": utc_text(token.expires_ms)}
     print_row(row, output, columns=tuple(row))
 
 
@@ -60,7 +60,7 @@ def list_tokens(admin: Admin, output: str) -> None:
     \b
     quorumlog tokens list
     """
-    print_rows([_row(one) for one in admin.tokens.all()], output, columns=COLUMNS)
+    print_rows([_row(token) for token in admin.tokens.all()], output, columns=COLUMNS)
 
 
 @tokens.command()
@@ -95,7 +95,7 @@ def expire(token_id: str, dry_run: bool, yes: bool, admin: Admin) -> None:
     quorumlog tokens delete 5mWwkMPaTrKAIQNPlnXFjw
     """
     client = admin.tokens
-    if owners := [one.owner.removeprefix("User:") for one in client.all() if one.id == token_id]:
+    if owners := [token.owner.removeprefix("User:") for token in client.all() if token.id == token_id]:
         warn_of_dependents(admin, logins=owners)
     if may_remove(f"token {token_id}", dry_run=dry_run, yes=yes, check=partial(client.expire, token_id, validate_only=True)):
         client.expire(token_id)

@@ -67,7 +67,8 @@ def create(
     quorumlog users create alice
     quorumlog users create alice --replace --password-file new-password
     """
-    client, action = admin.users, "replace the password of" if replace else "create"
+    client = admin.users
+    action = "replace the password of" if replace else "create"
     check = partial(client.check_create, name, replace=replace)
     if replace:
         warn_of_dependents(admin, logins=[name])

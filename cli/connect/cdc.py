@@ -79,7 +79,8 @@ def run(path: Path, until_current: bool, metrics: str | None, bootstrap_servers:
 
     Several processes can run for one file: one works, and the others take over if it fails.
     """
-    report, notices = Report(), [""]
+    report = Report()
+    notices = [""]
     with _one_line(), cluster_at(bootstrap_servers), StopSignals() as stop:
         config = read_config(path)
         from quorumlog.connect.cdc.change_capture import Capture
@@ -96,11 +97,12 @@ def run(path: Path, until_current: bool, metrics: str | None, bootstrap_servers:
         update_metrics = serve_metrics(metrics, serve)
 
         def on_progress(progress: "Progress") -> None:
-            state, done = STATES.get(progress.state, ""), progress.copied + progress.changes
+            state = STATES.get(progress.state, "")
+            done = progress.copied + progress.changes
             if progress.notice not in notices:
                 notices[:] = [progress.notice]
                 click.echo(printable(progress.notice), err=True)
-            report.show(state=state, problem=progress.problem, done=done, doing=_doing(progress))
+            report.show(state=state, problem=progress.problem, done=done, doing=_progress_text(progress))
             update_metrics(progress)
 
         capture = Capture(config, settings_for(bootstrap_servers, CLIENT_ID), stop, on_progress)
@@ -129,13 +131,13 @@ def check(path: Path, bootstrap_servers: Servers, output: str) -> None:
         with _source(config) as source:
             findings = source.check()
     if output == "table":
-        for one in findings:
-            say(f"{one.table or 'the database'}: {one.verdict}" + (f": {one.reason}" if one.reason else ""))
-            if one.sql:
-                say(f"    {one.sql}")
+        for finding in findings:
+            say(f"{finding.table or 'the database'}: {finding.verdict}" + (f": {finding.reason}" if finding.reason else ""))
+            if finding.sql:
+                say(f"    {finding.sql}")
     else:
-        print_data(output, [asdict(one) for one in findings])
-    if any(one.verdict == "refused" for one in findings):
+        print_data(output, [asdict(finding) for finding in findings])
+    if any(finding.verdict == "refused" for finding in findings):
         raise click.exceptions.Exit(1)
 
 
@@ -167,19 +169,21 @@ def _state(source: "Source", config: Config, position: Position | None) -> tuple
     A capture that cannot start still gets a row, because the lag of its replication slot matters most then.
     """
     try:
-        tables, refusal = [table.full_name for table in source.tables()], ""
+        tables = [table.full_name for table in source.tables()]
+        refusal = ""
     except CaptureError as error:
         if position is None:
             raise
-        tables, refusal = list(position.tables), str(error)
-    found = source.status(position)
+        tables = list(position.tables)
+        refusal = str(error)
+    source_status = source.status(position)
     return {
         "name": config.name,
-        "state": found.state,
+        "state": source_status.state,
         "copied_tables": sum(position.is_copied(table) for table in tables) if position else 0,
         "tables": len(tables),
         "slot_lag_bytes": source.lag_bytes(),
-        "position": found.position,
+        "position": source_status.position,
     }, refusal
 
 
@@ -235,7 +239,7 @@ def drop(path: Path, dry_run: bool, yes: bool, bootstrap_servers: Servers) -> No
             if publisher.start() is not None:
                 publisher.forget()
                 dropped.append(f"the position in topic {publisher.position_topic}")
-    click.echo("\n".join(f"removed {printable(one)}" for one in dropped) if dropped else f"there is nothing of {config.name}")
+    click.echo("\n".join(f"removed {printable(item)}" for item in dropped) if dropped else f"there is nothing of {config.name}")
 
 
 STATES = {
@@ -245,7 +249,7 @@ STATES = {
 }
 
 
-def _doing(progress: "Progress") -> str:
+def _progress_text(progress: "Progress") -> str:
     """Describe the progress of a capture in one line: the rows copied so far, or the changes published."""
     if progress.state != "copying":
         return f"{counted(progress.changes, 'change')} published, the last one after {progress.behind_s:.1f} s"

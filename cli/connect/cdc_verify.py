@@ -24,7 +24,8 @@ def verify_tables(config: Config, admin: Admin, patterns: Sequence[str], output:
     from quorumlog.connect.cdc.change_capture import open_source  # these need the extra `cdc`
     from quorumlog.connect.cdc.verifying import Verifier
 
-    report, results = Report(), []
+    report = Report()
+    results = []
 
     def on_progress(doing: str, done: int) -> None:
         report.show(state="" if done else printable(doing), problem="", done=done, doing=printable(doing))
@@ -44,8 +45,8 @@ def _lines(result: "Result") -> Iterator[str]:
     """Yield the result of one table as lines of text: the verdict, examples of differences, and a remark."""
     counts = [f"{getattr(result, name)} {text}" for name, text in PROBLEMS.items() if getattr(result, name)]
     yield f"{result.table}: {result.verdict}, {', '.join([counted(result.rows, 'row'), *counts])}"
-    for one in result.examples:
-        columns = f" in {', '.join(one.columns)}" if one.columns else ""
-        yield f"    {json.dumps(one.key, ensure_ascii=False)[:KEY_MAX]}: {PROBLEMS[one.problem]}{columns}"
+    for example in result.examples:
+        columns = f" in {', '.join(example.columns)}" if example.columns else ""
+        yield f"    {json.dumps(example.key, ensure_ascii=False)[:KEY_MAX]}: {PROBLEMS[example.problem]}{columns}"
     if result.remark:
         yield f"    {result.remark}"

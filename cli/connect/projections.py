@@ -46,15 +46,15 @@ def list_(url: str, output: str) -> None:
     with _database(url) as engine:
         from quorumlog.clients.projections import versions_of
 
-        found = versions_of(engine)
+        versions = versions_of(engine)
     rows = [
         {
-            "projection": one.projection,
-            "version": one.number,
-            "state": "live" if one.is_live else "complete" if one.is_complete else "being filled",
-            "tables": ", ".join(one.tables) if output == "table" else list(one.tables),
+            "projection": version.projection,
+            "version": version.number,
+            "state": "live" if version.is_live else "complete" if version.is_complete else "being filled",
+            "tables": ", ".join(version.tables) if output == "table" else list(version.tables),
         }
-        for one in found
+        for version in versions
     ]
     print_rows(rows, output, columns=COLUMNS)
 
@@ -120,10 +120,13 @@ def _check_unused(engine: "Engine", projection: str, version: int) -> None:
     """Raise ClickException if the version of the projection does not exist, or if readers use it."""
     from quorumlog.clients.projections import versions_of
 
-    found = next((one for one in versions_of(engine) if (one.projection, one.number) == (projection, version)), None)
-    if found is None:
+    match = next(
+        (candidate for candidate in versions_of(engine) if (candidate.projection, candidate.number) == (projection, version)),
+        None,
+    )
+    if match is None:
         raise click.ClickException(f"{projection} has no version {version}")
-    if found.is_live:
+    if match.is_live:
         raise click.ClickException(f"readers use version {version} of {projection}")
 
 
