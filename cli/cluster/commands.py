@@ -78,11 +78,11 @@ def _print(summary: Summary) -> None:
         f"partitions: {summary.partitions}, of these under-replicated {summary.under_replicated}, "
         f"without a leader {summary.leaderless}"
     )
-    ill = summary.not_whole
-    if ill:
-        print_rows(plain(ill[:SHOWN_MAX]), "table", columns=PARTITION_COLUMNS)
-    if len(ill) > SHOWN_MAX:
-        say(f"and {len(ill) - SHOWN_MAX} more; --output json shows them")
+    unhealthy = summary.not_whole
+    if unhealthy:
+        print_rows(plain(unhealthy[:SHOWN_MAX]), "table", columns=PARTITION_COLUMNS)
+    if len(unhealthy) > SHOWN_MAX:
+        say(f"and {len(unhealthy) - SHOWN_MAX} more; --output json shows them")
     for voter in summary.uncounted_voters:
         say(f"voter {voter} does not count: its disk was replaced. The others admit it when it has copied the metadata log")
 
@@ -101,12 +101,12 @@ def explain(target: Target, bootstrap_servers: Servers, output: str) -> None:
     from quorumlog.admin.diagnosis.causes import partition_findings
     from quorumlog.admin.diagnosis.explain import read_facts
 
-    place = one_partition(target)
-    facts = read_facts(admin_of(bootstrap_servers, needs_quorum=False), place)
-    found = partition_findings(facts)
-    texts = [one.text for one in found]
-    known = {"partition": facts.name, "leader": facts.leader, "replicas": facts.replicas, "in_sync": facts.in_sync}
-    report = known | {"moving_to": facts.move.to if facts.move else None, "causes": texts, "details": plain(found)}
+    partition = one_partition(target)
+    facts = read_facts(admin_of(bootstrap_servers, needs_quorum=False), partition)
+    findings = partition_findings(facts)
+    texts = [finding.text for finding in findings]
+    replication = {"partition": facts.name, "leader": facts.leader, "replicas": facts.replicas, "in_sync": facts.in_sync}
+    report = replication | {"moving_to": facts.move.to if facts.move else None, "causes": texts, "details": plain(findings)}
     print_result(output, report, *texts)
 
 
@@ -135,8 +135,8 @@ def events(since: str | None, topic: str | None, follow: bool, admin: Admin, out
     """
     from quorumlog.admin.diagnosis.events import read_events
 
-    found = read_events(admin, _time_ms(since) if since else 0, follow=follow, observer=TERMINAL)
-    shown = (event for event in found if topic in (None, event.topic))
+    all_events = read_events(admin, _time_ms(since) if since else 0, follow=follow, observer=TERMINAL)
+    shown = (event for event in all_events if topic in (None, event.topic))
     if output != "table" and not follow:
         print_data(output, plain(list(shown)))
         return
@@ -197,7 +197,10 @@ def safe_to_stop(node_id: int, wait_s: float, strict: bool, bootstrap_servers: S
 
     admin = admin_of(bootstrap_servers, needs_quorum=False)
     reasons, warnings, _ = poll(
-        lambda: find_verdict(admin, node_id, is_strict=strict), lambda one: one.is_final, timeout_s=wait_s, pause_s=CHECK_S
+        lambda: find_verdict(admin, node_id, is_strict=strict),
+        lambda verdict: verdict.is_final,
+        timeout_s=wait_s,
+        pause_s=CHECK_S,
     )
     verdict = f"node {node_id} is needed:" if reasons else f"node {node_id} can be stopped"
     result = {"safe": not reasons, "reasons": reasons} | ({"warnings": warnings} if warnings else {})

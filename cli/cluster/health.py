@@ -40,11 +40,11 @@ def health(wait_s: float | None, watch: bool, nodes_min: int | None, bootstrap_s
         with contextlib.suppress(KeyboardInterrupt):
             _watch(admin, nodes_min or 0, output)
         return
-    found = poll(
+    result = poll(
         lambda: check_health(admin, nodes_min or 0), lambda health: health.healthy, timeout_s=wait_s or 0, pause_s=CHECK_S
     )
-    print_result(output, plain(found), *_lines(found))
-    if not found.healthy:
+    print_result(output, plain(result), *_lines(result))
+    if not result.healthy:
         click.get_current_context().exit(1)
 
 
@@ -52,23 +52,32 @@ def _watch(admin: Admin, nodes_min: int, output: str) -> None:
     """Check the health every CHECK_S seconds until interrupted, and print it with the time whenever it changes."""
     last = None
     while True:
-        found, now = check_health(admin, nodes_min), time.strftime("%Y-%m-%dT%H:%M:%S%z")
-        if found != last and output != "table":
-            print_item(output, {"time": now, **plain(found)})
-        elif found != last:
-            verdict, *rest = _lines(found)
+        current = check_health(admin, nodes_min)
+        now = time.strftime("%Y-%m-%dT%H:%M:%S%z")
+        if current != last and output != "table":
+            print_item(output, {"time": now, **plain(current)})
+        elif current != last:
+            verdict, *rest = _lines(current)
             say(f"{now} {verdict}", *(f"  {line}" for line in rest))
-        last = found
+        last = current
         time.sleep(CHECK_S)
 
 
-def _lines(found: Health) -> list[str]:
+def _lines(result: Health) -> list[str]:
     """Return the health as lines of text: the verdict, then each reason, warning, move and mirror."""
     verdict = (
-        f"healthy: {counted(len(found.nodes), 'node')}, {counted(found.partitions or 0, 'partition')}, all in sync"
-        if found.healthy
+        f"healthy: {counted(len(result.nodes), 'node')}, {counted(result.partitions or 0, 'partition')}, all in sync"
+        if result.healthy
         else "not healthy:"
     )
-    moving = [f"moving: {partition} to {','.join(map(str, nodes))}" for partition, nodes in found.moving.items()]
-    lags = [f"mirror {name}: lag of {counted(lag.records, 'record')}, {lag.seconds:.1f} s" for name, lag in found.mirrors.items()]
-    return [verdict, *(f"- {reason}" for reason in found.reasons), *(f"warning: {one}" for one in found.warnings), *moving, *lags]
+    moving = [f"moving: {partition} to {','.join(map(str, nodes))}" for partition, nodes in result.moving.items()]
+    lags = [
+        f"mirror {name}: lag of {counted(lag.records, 'record')}, {lag.seconds:.1f} s" for name, lag in result.mirrors.items()
+    ]
+    return [
+        verdict,
+        *(f"- {reason}" for reason in result.reasons),
+        *(f"warning: {warning}" for warning in result.warnings),
+        *moving,
+        *lags,
+    ]

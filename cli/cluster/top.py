@@ -43,7 +43,8 @@ def top(interval_s: float, once: bool, admin: Admin, output: str) -> None:
     from rich.console import Console
     from rich.live import Live
 
-    reports, console = measurements(admin, interval_s), Console(highlight=False, markup=False)
+    reports = measurements(admin, interval_s)
+    console = Console(highlight=False, markup=False)
     if not once and output == "table" and sys.stdout.isatty():
         with (
             contextlib.suppress(KeyboardInterrupt),
@@ -51,14 +52,14 @@ def top(interval_s: float, once: bool, admin: Admin, output: str) -> None:
         ):
             for report in reports:
                 screen.update(
-                    printable(f"no answer: {report}") if isinstance(report, AdminError) else _picture(report), refresh=True
+                    printable(f"no answer: {report}") if isinstance(report, AdminError) else _render(report), refresh=True
                 )
     elif isinstance(report := next(reports), AdminError):
         raise report
     elif output != "table":
         print_data(output, plain(report))
     else:
-        console.print(_picture(report))
+        console.print(_render(report))
 
 
 def measurements(admin: Admin, interval_s: float) -> Iterator["Rates | AdminError"]:
@@ -80,12 +81,14 @@ def measurements(admin: Admin, interval_s: float) -> Iterator["Rates | AdminErro
             before = after
 
 
-def _picture(report: "Rates") -> "RenderableType":
+def _render(report: "Rates") -> "RenderableType":
     """Render the rates as a line with the total, followed by tables of nodes, partitions and groups."""
     from rich.console import Group
 
-    groups = [plain(one) | {"caught_up_in": age(one.caught_up_in_s)} for one in report.groups[:SHOWN_MAX]]
-    partitions = [plain(one) | {"partition": with_hyphen(one.partition)} for one in report.partitions[:SHOWN_MAX]]
+    groups = [plain(group) | {"caught_up_in": age(group.caught_up_in_s)} for group in report.groups[:SHOWN_MAX]]
+    partitions = [
+        plain(partition) | {"partition": with_hyphen(partition.partition)} for partition in report.partitions[:SHOWN_MAX]
+    ]
     return Group(
         f"{report.records_per_s:.0f} records per second\n",
         table_of(plain(report.nodes), ("node", "records_per_s")),

@@ -45,8 +45,9 @@ def needs(load: Load) -> list[Need]:
     disk = stored_bytes(load)
     replicas = load.partitions * load.replicas
     node_memory = NODE_MIB * MIB + REPLICA_KIB * 1024 * replicas / nodes
-    each = math.ceil(nodes / load.hosts)
-    memory, buffers = each * node_memory, each * BUFFER_BYTES
+    nodes_per_machine = math.ceil(nodes / load.hosts)
+    memory = nodes_per_machine * node_memory
+    buffers = nodes_per_machine * BUFFER_BYTES
     return [
         Need("busy cores", round(cores, 2), f"{cores:.1f}", "CPU time of all nodes, without clients"),
         Need(
@@ -55,8 +56,18 @@ def needs(load: Load) -> list[Need]:
             str(nodes),
             f"each uses up to {BUSY_SHARE:.0%} of a core, and has up to {REPLICAS_MAX:,} replicas",
         ),
-        Need("nodes per machine", each, str(each), f"{counted(load.hosts, 'machine')}; `quorumlog host` runs them"),
-        Need("cores per machine", each + 1, str(each + 1), "one for each node, and one for the system and compaction"),
+        Need(
+            "nodes per machine",
+            nodes_per_machine,
+            str(nodes_per_machine),
+            f"{counted(load.hosts, 'machine')}; `quorumlog host` runs them",
+        ),
+        Need(
+            "cores per machine",
+            nodes_per_machine + 1,
+            str(nodes_per_machine + 1),
+            "one for each node, and one for the system and compaction",
+        ),
         Need("memory per machine", memory, size_text(memory), f"and up to {size_text(buffers)} for requests and responses"),
         Need(
             "disk per machine", disk / load.hosts, size_text(disk / load.hosts), "segments are deleted as a whole; keep 20 % free"
@@ -68,7 +79,8 @@ def needs(load: Load) -> list[Need]:
 
 def _needs_of_store(load: Load) -> list[Need]:
     """Compute the object store's size and the PUT requests per day that a load needs with tiered storage."""
-    remote, puts = load.bytes_per_s * load.retention_s, round(uploads_per_s(load) * PUTS_PER_UPLOAD * 86_400)
+    remote = load.bytes_per_s * load.retention_s
+    puts = round(uploads_per_s(load) * PUTS_PER_UPLOAD * 86_400)
     return [
         Need("object store", remote, size_text(remote), "each record once"),
         Need("puts per day", puts, f"{puts:,}", "without backups of compacted topics; docs/tiered-storage.md has the rest"),
@@ -77,7 +89,8 @@ def _needs_of_store(load: Load) -> list[Need]:
 
 def duration(text: str) -> int:
     """Parse a command-line duration such as 12h or 7d into whole seconds, of which there must be at least one."""
-    if not (seconds := parsed(duration_ms)(text) // 1000):
+    seconds = parsed(duration_ms)(text) // 1000
+    if not seconds:
         raise click.BadParameter(f"{text!r} is no duration such as 90m, 12h or 7d")
     return seconds
 
@@ -137,6 +150,6 @@ def capacity(hosts: int | None, output: str, **given: Any) -> None:
         raise click.UsageError(f"{counted(load.replicas, 'replica needs', 'replicas need')} as many machines; --hosts is {hosts}")
     if (load.local_retention_s or 0) > load.retention_s:
         raise click.UsageError("--local-retention is longer than --retention")
-    found = needs(load)
-    rows = [{"what": one.what, "needed": one.text, "because": one.because} for one in found]
-    print_rows(rows, output, ("what", "needed", "because"), data={one.what.replace(" ", "_"): one.amount for one in found})
+    all_needs = needs(load)
+    rows = [{"what": need.what, "needed": need.text, "because": need.because} for need in all_needs]
+    print_rows(rows, output, ("what", "needed", "because"), data={need.what.replace(" ", "_"): need.amount for need in all_needs})

@@ -67,7 +67,8 @@ def host(context: click.Context, config_file: Path, check: bool, output: str) ->
     if not check:  # there is nothing to reload before the nodes start
         before = signal.signal(signal.SIGHUP, signal.SIG_IGN)
         context.call_on_close(lambda: signal.signal(signal.SIGHUP, before))
-    file, resources = read_host_file(config_file), read_resources()
+    file = read_host_file(config_file)
+    resources = read_resources()
     try:
         nodes = plan_nodes(file, resources)
     except LocalClusterError as error:

@@ -199,7 +199,8 @@ def _run_processes(directory: Path, options: dict[str, Any], console_port: int |
     """Start a cluster of node processes in `directory`. Unless `detach` is set, run it until SIGTERM or Ctrl-C."""
     with StopSignals() as signals:
         processes = LocalProcesses(directory, die_with_parent=not detach, on_wait=signals.check)
-        secured, console = SecuredLocal(processes.directory), LocalConsole(processes)
+        secured = SecuredLocal(processes.directory)
+        console = LocalConsole(processes)
         began = time.monotonic()
         try:
             try:

@@ -57,13 +57,13 @@ def hot(topic: str, by_field: bool, weight: str, since: Goal, sample: int, admin
     Only what was written within the last hour:
         quorumlog partitions hot orders --from 1h
     """
-    found = examine(admin, topic, since, sample=sample, by_bytes=weight == "bytes", by_field=by_field)
-    known = {name: value for name, value in plain(found).items() if value is not None}
-    report = json.loads(json.dumps(known), parse_float=lambda text: round(float(text), 4))
+    analysis = examine(admin, topic, since, sample=sample, by_bytes=weight == "bytes", by_field=by_field)
+    fields = {name: value for name, value in plain(analysis).items() if value is not None}
+    report = json.loads(json.dumps(fields), parse_float=lambda text: round(float(text), 4))
     if output != "table":
         print_data(output, report)
     else:
-        draw(report, proposal(found))
+        draw(report, proposal(analysis))
 
 
 @partitions.command()
@@ -88,20 +88,27 @@ def verify(topic: str, wait: bool, admin: Admin, output: str) -> None:
     if not wait and output == "table":
         say(f"{topic}: each replica checks its log; nodes log damage, and the metrics quorumlog_scrub_* count it")
         return
-    found = logs.wait_for_verification(topic, request, TERMINAL, patience(STALLED_S)) if wait else []
+    replicas = logs.wait_for_verification(topic, request, TERMINAL, patience(STALLED_S)) if wait else []
     checks = (
-        {one.partition: one for one in logs.wait_for_bucket_check(topic, request, TERMINAL, patience(STALLED_S))} if wait else {}
+        {
+            bucket_check.partition: bucket_check
+            for bucket_check in logs.wait_for_bucket_check(topic, request, TERMINAL, patience(STALLED_S))
+        }
+        if wait
+        else {}
     )
-    rows = [plain(one) | {"result": one.result} for one in found]
+    rows = [plain(replica) | {"result": replica.result} for replica in replicas]
     for row in rows if checks else ():
         check = checks.get(row["partition"])
         row |= {"bucket": check.result if check else "not checked", "bucket_loss": check and check.loss}
     print_rows(rows, output, columns=("partition", "node", "size", "damaged_segments", "result") + ("bucket",) * bool(checks))
-    for loss in filter(None, (one.loss for one in checks.values())):
+    for loss in filter(None, (bucket_check.loss for bucket_check in checks.values())):
         TERMINAL.notify(loss)
-    if wait and logs.without_state(topic, found):
+    if wait and logs.without_state(topic, replicas):
         raise AdminError(f"not all replicas of {topic} are checked yet")
-    if any(one.partition not in checks for one in found) and (checks or admin.configs.of_topic(topic).get(ENABLE) == "true"):
+    if any(replica.partition not in checks for replica in replicas) and (
+        checks or admin.configs.of_topic(topic).get(ENABLE) == "true"
+    ):
         raise AdminError(f"not all objects of {topic} in the bucket are checked: a leader is missing, or has an older version")
-    if any(one.damaged_segments for one in found) or any(one.result != "valid" for one in checks.values()):
+    if any(checked.damaged_segments for checked in replicas) or any(checked.result != "valid" for checked in checks.values()):
         click.get_current_context().exit(1)

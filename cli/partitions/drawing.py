@@ -36,7 +36,8 @@ def draw(report: Mapping[str, Any], proposal: Sequence[str]) -> None:
 
 
 def _partition(row: Mapping[str, Any]) -> Sequence[Any]:
-    share, size = _percent(row["share"]), _percent(row["bytes_share"])
+    share = _percent(row["share"])
+    size = _percent(row["bytes_share"])
     return str(row["partition"]), str(row["records"]), share, _bar(row["share"], is_hot=row["is_hot"]), size
 
 
@@ -46,7 +47,8 @@ def _key(row: Mapping[str, Any]) -> Sequence[Any]:
 
 def _field(row: Mapping[str, Any]) -> Sequence[Any]:
     name = printable(row["field"]) + " (the key now)" * row["is_key"]
-    heaviest, largest = _percent(row["heaviest_share"]), _percent(row["largest_partition"])
+    heaviest = _percent(row["heaviest_share"])
+    largest = _percent(row["largest_partition"])
     return name, str(row["values"]), _short(row["heaviest"]), heaviest, largest, _bar(row["largest_partition"])
 
 
