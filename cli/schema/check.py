@@ -55,11 +55,11 @@ def check(
     file schemas.yaml in DIR can say more: see docs/operations/check-schemas.md. A comparison with git needs no registry. The exit
     status is 1 if a schema is invalid or incompatible.
     """
-    found = read(directory, files_of(directory))
+    contents = read(directory, files_of(directory))
     if against is None or against.startswith(("http://", "https://")):
-        outcomes = check_with_registry(registry_of(against or url, bootstrap_servers), found, level)
+        outcomes = check_with_registry(registry_of(against or url, bootstrap_servers), contents, level)
     else:
-        outcomes = _check_with_git(directory, against, found, level)
+        outcomes = _check_with_git(directory, against, contents, level)
     finish(outcomes, directory, output)
 
 
@@ -72,13 +72,15 @@ def check_with_registry(registry: "Registry", found: Directory, level: str | Non
     from quorumlog.admin.schemas.checking import with_levels
     from quorumlog.admin.schemas.earlier import of_registry, opinion_of
 
-    wanted = dict.fromkeys((one.subject for one in found.schemas), level) if level else found.levels
+    wanted = dict.fromkeys((schema.subject for schema in found.schemas), level) if level else found.levels
     state, levels = of_registry(registry, found, wanted)
-    others = {subject: level for subject, level in wanted.items() if subject and level != levels.get(subject)}
-    return check_all(found, with_levels(state, others), lambda subject, schema: opinion_of(registry, subject, schema), others)
+    overrides = {subject: level for subject, level in wanted.items() if subject and level != levels.get(subject)}
+    return check_all(
+        found, with_levels(state, overrides), lambda subject, schema: opinion_of(registry, subject, schema), overrides
+    )
 
 
-def _check_with_git(directory: Path, revision: str, found: Directory, level: str | None) -> "list[Outcome]":
+def _check_with_git(directory: Path, revision: str, contents: Directory, level: str | None) -> "list[Outcome]":
     """Check a directory's schemas for compatibility with the same directory at a git revision."""
     from quorumlog.admin.schemas.checking import check as check_all
     from quorumlog.admin.schemas.checking import of_directory, with_levels
@@ -87,8 +89,8 @@ def _check_with_git(directory: Path, revision: str, found: Directory, level: str
     if revision.startswith("-"):
         raise click.UsageError(f"{revision!r} is no revision of git")
     state = of_directory(read_directory(files_at(directory, revision)))
-    state = with_levels(state, dict.fromkeys(("", *found.levels), level) if level else found.levels)
-    return check_all(found, state, called=lambda _number: f"the schema in {revision}")
+    state = with_levels(state, dict.fromkeys(("", *contents.levels), level) if level else contents.levels)
+    return check_all(contents, state, called=lambda _number: f"the schema in {revision}")
 
 
 @click.command()
@@ -125,10 +127,10 @@ def files_of(directory: Path) -> Files:
 
 def read(directory: Path, files: Files) -> Directory:
     """Parse the files of a directory into its schemas and their settings. Raises ClickException if there are no schemas."""
-    found = read_directory(files)
-    if not found.schemas and not found.mapping["subjects"]:
+    contents = read_directory(files)
+    if not contents.schemas and not contents.mapping["subjects"]:
         raise click.ClickException(f"there are no schemas in {directory}: files that end with .avsc, .proto or .json")
-    return found
+    return contents
 
 
 def finish(outcomes: "Sequence[Outcome]", directory: Path, output: str, *, strict: bool = False) -> None:
@@ -138,5 +140,5 @@ def finish(outcomes: "Sequence[Outcome]", directory: Path, output: str, *, stric
     if text := report(outcomes, directory, output):
         click.echo(text)
     click.echo(summary(outcomes), err=True)
-    if any(is_bad(one) or (strict and one.problems) for one in outcomes):
+    if any(is_bad(outcome) or (strict and outcome.problems) for outcome in outcomes):
         raise click.exceptions.Exit(1)

@@ -56,13 +56,19 @@ def list_subjects(prefix: str, deleted: bool, registry: Registry, output: str) -
 
 def _row(registry: Registry, subject: str, *, with_deleted: bool) -> dict[str, Any] | None:
     """Return a subject's row for `schema list`, or None if the subject was deleted since it was listed."""
-    living = registry.versions(subject)
-    every = registry.versions(subject, with_deleted=True) if with_deleted else living
-    if not every:
+    live_versions = registry.versions(subject)
+    all_versions = registry.versions(subject, with_deleted=True) if with_deleted else live_versions
+    if not all_versions:
         return None
-    latest = registry.get("subjects", subject, "versions", every[-1], deleted=with_deleted)
-    deleted = {"deleted": [number for number in every if number not in living]} if with_deleted else {}
-    return {"subject": subject, "versions": living, **deleted, "id": latest["id"], "type": latest.get("schemaType") or "AVRO"}
+    latest = registry.get("subjects", subject, "versions", all_versions[-1], deleted=with_deleted)
+    deleted = {"deleted": [number for number in all_versions if number not in live_versions]} if with_deleted else {}
+    return {
+        "subject": subject,
+        "versions": live_versions,
+        **deleted,
+        "id": latest["id"],
+        "type": latest.get("schemaType") or "AVRO",
+    }
 
 
 @schema.command("describe")
@@ -81,16 +87,16 @@ def get(subject: str | None, version: str, schema_id: int | None, registry: Regi
     if (subject is None) == (schema_id is None):
         raise click.UsageError("give a SUBJECT or --id")
     if schema_id is not None:
-        found = {"id": schema_id} | registry.get("schemas", "ids", schema_id)
+        registered = {"id": schema_id} | registry.get("schemas", "ids", schema_id)
     else:
         assert subject is not None
         versions_of(registry, subject, with_deleted=version != "latest")
-        found = registry.get("subjects", subject, "versions", version, deleted=version != "latest")
+        registered = registry.get("subjects", subject, "versions", version, deleted=version != "latest")
     if output == "table":
-        text = schema_text(found)
+        text = schema_text(registered)
         click.echo("\n".join(map(printable, text.split("\n"))) if sys.stdout.isatty() else text)
     else:
-        print_data(output, found)
+        print_data(output, registered)
 
 
 @schema.command()

@@ -91,11 +91,11 @@ def test(
         "is_compatible": answer["is_compatible"],
         "messages": answer.get("messages", []),
     }
-    place = f"the latest version of {subject}" if version == "latest" else f"version {version} of {subject}"
+    version_text = f"the latest version of {subject}" if version == "latest" else f"version {version} of {subject}"
     if output != "table":
         print_data(output, row)
     elif row["is_compatible"]:
-        click.echo(f"{file.name} is compatible with {place}")
+        click.echo(f"{file.name} is compatible with {version_text}")
     if not row["is_compatible"]:
         reasons = "".join(f"\n  {printable(reason)}" for reason in reasons_in(row["messages"]))
-        raise click.ClickException(f"{file.name} is not compatible with {place}{reasons}")
+        raise click.ClickException(f"{file.name} is not compatible with {version_text}{reasons}")

@@ -34,37 +34,42 @@ def diff(subject: str, versions: tuple[int, ...], file: Any, registry: Registry,
 
     if len(versions) > (1 if file else 2):
         raise click.UsageError("give at most OLD and NEW; with --file, only OLD")
-    known = versions_of(registry, subject, with_deleted=len(versions) == 2)
-    if not file and len(known) + len(versions) < 2:
-        raise click.ClickException(f"{subject} has only version {known[0]}")
-    old_number, new_number = _chosen(versions, known, with_file=file is not None)
+    existing = versions_of(registry, subject, with_deleted=len(versions) == 2)
+    if not file and len(existing) + len(versions) < 2:
+        raise click.ClickException(f"{subject} has only version {existing[0]}")
+    old_number, new_number = _versions_to_compare(versions, existing, with_file=file is not None)
     old = registry.get("subjects", subject, "versions", old_number, deleted=True)
     if file:
         new_name = file.name
         new = request_body(decoded(file.name, file.read()), type_of(file.name) or "AVRO", old.get("references", ()))
     else:
-        new_name, new = f"version {new_number}", registry.get("subjects", subject, "versions", new_number, deleted=True)
-    old_lines, new_lines = schema_text(old).splitlines(), schema_text(new).splitlines()
+        new_name = f"version {new_number}"
+        new = registry.get("subjects", subject, "versions", new_number, deleted=True)
+    old_lines = schema_text(old).splitlines()
+    new_lines = schema_text(new).splitlines()
     lines = list(difflib.unified_diff(old_lines, new_lines, f"version {old_number}", new_name, lineterm=""))
-    reads_old, is_read = problems_between(registry, subject, old, new)
+    backward_problems, forward_problems = problems_between(registry, subject, old, new)
     if output != "table":
-        problems = {"new_reads_old": [one.text for one in reads_old], "old_reads_new": [one.text for one in is_read]}
+        problems = {
+            "new_reads_old": [problem.text for problem in backward_problems],
+            "old_reads_new": [problem.text for problem in forward_problems],
+        }
         print_data(output, {"subject": subject, "old": old_number, "new": new_name, "diff": lines, "problems": problems})
         return
     _print(lines or ["there is no difference"])
-    if not reads_old:
+    if not backward_problems:
         click.echo(f"{new_name} can read data of version {old_number}")
-    if not is_read:
+    if not forward_problems:
         click.echo(f"version {old_number} can read data of {new_name}")
-    for problem in (*reads_old, *is_read):
+    for problem in (*backward_problems, *forward_problems):
         click.echo(f"{new_name}: {printable(problem.text)}")
 
 
-def _chosen(versions: tuple[int, ...], known: list[int], *, with_file: bool) -> tuple[int, int]:
+def _versions_to_compare(versions: tuple[int, ...], existing: list[int], *, with_file: bool) -> tuple[int, int]:
     """Return the numbers of the old and the new version to compare. Those that the user omitted default to the latest ones."""
     if len(versions) == 2:
         return versions[0], versions[1]
-    return versions[0] if versions else known[-1 if with_file else -2], known[-1]
+    return versions[0] if versions else existing[-1 if with_file else -2], existing[-1]
 
 
 def _print(lines: list[str]) -> None:

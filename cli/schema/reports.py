@@ -30,17 +30,17 @@ def report(outcomes: Sequence[Outcome], directory: Path, output: str) -> str:
     """
     match output:
         case "json":
-            return json_text([_fields(one, directory) for one in outcomes], indent=2)
+            return json_text([_fields(outcome, directory) for outcome in outcomes], indent=2)
         case "sarif":
             return json.dumps(_sarif(outcomes, directory), indent=2)
         case "junit":
             return _junit(outcomes, directory)
-    return "\n".join(printable(line) for one in outcomes for line in _lines(one, directory))
+    return "\n".join(printable(line) for outcome in outcomes for line in _lines(outcome, directory))
 
 
 def summary(outcomes: Sequence[Outcome]) -> str:
     """Count the outcomes by status in one line, such as "3 schemas: 1 incompatible, 1 new, 1 unchanged"."""
-    counts = Counter(one.status for one in outcomes)
+    counts = Counter(outcome.status for outcome in outcomes)
     parts = ", ".join(f"{count} {status}" for status, count in sorted(counts.items()))
     return f"{counted(len(outcomes), 'schema')}{f': {parts}' if parts else ''}"
 
@@ -50,21 +50,22 @@ def is_bad(outcome: Outcome) -> bool:
     return outcome.status in BAD
 
 
-def _lines(one: Outcome, directory: Path) -> Iterator[str]:
-    for problem in one.problems:
-        place = _path(one, directory) + (f":{problem.line}" if problem.line else "")
-        yield f"{place}: {one.subject}: {'warning: ' * problem.is_warning}{problem.text} [{problem.rule}]"
+def _lines(outcome: Outcome, directory: Path) -> Iterator[str]:
+    for problem in outcome.problems:
+        location = _path(outcome, directory) + (f":{problem.line}" if problem.line else "")
+        yield f"{location}: {outcome.subject}: {'warning: ' * problem.is_warning}{problem.text} [{problem.rule}]"
 
 
-def _path(one: Outcome, directory: Path) -> str:
-    return (directory / one.path).as_posix()
+def _path(outcome: Outcome, directory: Path) -> str:
+    return (directory / outcome.path).as_posix()
 
 
-def _fields(one: Outcome, directory: Path) -> dict[str, Any]:
+def _fields(outcome: Outcome, directory: Path) -> dict[str, Any]:
     problems = [
-        {"rule": problem.rule, "level": _level(problem), "line": problem.line, "text": problem.text} for problem in one.problems
+        {"rule": problem.rule, "level": _level(problem), "line": problem.line, "text": problem.text}
+        for problem in outcome.problems
     ]
-    return {"subject": one.subject, "file": _path(one, directory), "status": one.status, "problems": problems}
+    return {"subject": outcome.subject, "file": _path(outcome, directory), "status": outcome.status, "problems": problems}
 
 
 def _level(problem: Problem) -> str:
@@ -72,23 +73,23 @@ def _level(problem: Problem) -> str:
 
 
 def _sarif(outcomes: Sequence[Outcome], directory: Path) -> dict[str, Any]:
-    rules = sorted({problem.rule for one in outcomes for problem in one.problems})
+    rules = sorted({problem.rule for outcome in outcomes for problem in outcome.problems})
     results = [
         {
             "ruleId": problem.rule,
             "level": _level(problem),
-            "message": {"text": f"{one.subject}: {problem.text}"},
+            "message": {"text": f"{outcome.subject}: {problem.text}"},
             "locations": [
                 {
                     "physicalLocation": {
-                        "artifactLocation": {"uri": quote(_path(one, directory))},
+                        "artifactLocation": {"uri": quote(_path(outcome, directory))},
                         "region": {"startLine": problem.line or 1},
                     }
                 }
             ],
         }
-        for one in outcomes
-        for problem in one.problems
+        for outcome in outcomes
+        for problem in outcome.problems
     ]
     driver = {"name": "quorumlog", "version": version("quorumlog"), "rules": [_rule(rule) for rule in rules]}
     return {"$schema": SARIF_SCHEMA, "version": "2.1.0", "runs": [{"tool": {"driver": driver}, "results": results}]}
@@ -99,20 +100,20 @@ def _rule(rule: str) -> dict[str, Any]:
 
 
 def _junit(outcomes: Sequence[Outcome], directory: Path) -> str:
-    failed = [one for one in outcomes if is_bad(one)]
+    failed = [outcome for outcome in outcomes if is_bad(outcome)]
     counts = {"tests": str(len(outcomes)), "failures": str(len(failed)), "errors": "0"}
     root = ElementTree.Element("testsuites", counts)
     suite = ElementTree.SubElement(root, "testsuite", {"name": "schemas", **counts})
-    for one in outcomes:
+    for outcome in outcomes:
         case = ElementTree.SubElement(
-            suite, "testcase", {"classname": "schemas", "name": one.subject, "file": _path(one, directory)}
+            suite, "testcase", {"classname": "schemas", "name": outcome.subject, "file": _path(outcome, directory)}
         )
-        lines = "\n".join(printable(line) for line in _lines(one, directory))
-        if is_bad(one):
-            made = ElementTree.SubElement(
-                case, "failure", {"message": printable(one.problems[0].text), "type": one.problems[0].rule}
+        lines = "\n".join(printable(line) for line in _lines(outcome, directory))
+        if is_bad(outcome):
+            failure = ElementTree.SubElement(
+                case, "failure", {"message": printable(outcome.problems[0].text), "type": outcome.problems[0].rule}
             )
-            made.text = lines
+            failure.text = lines
         elif lines:
             ElementTree.SubElement(case, "system-out").text = lines
     ElementTree.indent(root)

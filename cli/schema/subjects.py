@@ -19,14 +19,14 @@ class Subject(click.types.StringParamType):
         from quorumlog.cli.registry import registry_of
         from quorumlog.cli.stopping import TimeIsUp, limit_time
 
-        lift = limit_time(COMPLETION_TIMEOUT_S)
+        cancel_limit = limit_time(COMPLETION_TIMEOUT_S)
         try:
-            found = registry_of(ctx.params.get("url"), ctx.params["bootstrap_servers"]).subjects()
+            subjects = registry_of(ctx.params.get("url"), ctx.params["bootstrap_servers"]).subjects()
         except (AdminError, click.ClickException, TimeIsUp, OSError, KeyError):
             return []
         finally:
-            lift()
-        return [CompletionItem(name) for name in found if name.startswith(incomplete)]
+            cancel_limit()
+        return [CompletionItem(name) for name in subjects if name.startswith(incomplete)]
 
 
 def subject_argument(*, required: bool = True) -> Callable[[Command], Command]:
@@ -42,8 +42,8 @@ def _version(text: str) -> str:
 
 def _reference(text: str) -> dict[str, Any]:
     """Parse NAME=SUBJECT:VERSION into a schema reference, as the registry's API takes it."""
-    name, _, place = text.rpartition("=")
-    subject, _, version = place.rpartition(":")
+    name, _, target = text.rpartition("=")
+    subject, _, version = target.rpartition(":")
     if not name or not subject or not version.isdecimal():
         raise click.BadParameter(f"{text!r} is not NAME=SUBJECT:VERSION, such as shop.Customer=customers-value:2")
     return {"name": name, "subject": subject, "version": int(version)}

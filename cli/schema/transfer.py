@@ -30,10 +30,10 @@ def export(directory: Path, prefix: str, latest: bool, registry: Registry) -> No
 
     `quorumlog schema import` registers them with the same ids, so that records can still be read.
     """
-    found = export_to(directory, registry, prefix=prefix, latest=latest)
+    subjects = export_to(directory, registry, prefix=prefix, latest=latest)
     click.echo(
-        f"{counted(sum(len(one.bodies) for one in found), 'schema')} of "
-        f"{counted(len(found), 'subject is', 'subjects are')} in {directory}"
+        f"{counted(sum(len(subject.bodies) for subject in subjects), 'schema')} of "
+        f"{counted(len(subjects), 'subject is', 'subjects are')} in {directory}"
     )
 
 
@@ -55,17 +55,19 @@ def import_schemas(directory: Path, dry_run: bool, registry: Registry, output: s
     from quorumlog.cli.schema.reports import is_bad, report
 
     files = files_of(directory)
-    found = read(directory, files)
-    copies = copies_in(found, files)
+    contents = read(directory, files)
+    copies = copies_in(contents, files)
     copied = {copy.subject for copy in copies}
-    rows = import_copies(registry, copies, found, dry_run=dry_run)
-    edited = Directory(tuple(one for one in found.schemas if one.subject not in copied), found.levels, found.mapping)
+    rows = import_copies(registry, copies, contents, dry_run=dry_run)
+    edited = Directory(
+        tuple(schema for schema in contents.schemas if schema.subject not in copied), contents.levels, contents.mapping
+    )
     outcomes = check_with_registry(registry, edited)
     if any(map(is_bad, outcomes)):
         click.echo(report(outcomes, directory, "text"), err=True)
         raise click.ClickException("nothing was registered")
     rows += register(registry, edited, outcomes, dry_run=dry_run)
     print_rows(rows, output, columns=("subject", "version", "id", "status"))
-    level = found.levels.get("", registry.level())
+    level = contents.levels.get("", registry.level())
     if copies and level != registry.level():
         notify(f"the general level of compatibility was {level}, and is {registry.level()} in this registry")

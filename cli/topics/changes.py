@@ -58,7 +58,8 @@ def alter(
 
     if not settings and not deleted:
         raise click.UsageError("give --set KEY=VALUE or --delete KEY")
-    resource, changes = Resource.topic(admin.topics.describe(name).name), changes_of(settings, deleted)
+    resource = Resource.topic(admin.topics.describe(name).name)
+    changes = changes_of(settings, deleted)
     if may_alter(admin, resource, changes, dry_run=dry_run, yes=yes):
         admin.configs.alter(resource, changes)
         click.echo(f"{name}: {counted(len(settings) + len(deleted), 'setting')} changed")
@@ -100,9 +101,11 @@ def delete_records(target: Target, before: str, dry_run: bool, yes: bool, admin:
     topic = admin.topics.describe(name)
 
     def check() -> None:
-        for place, (_, end) in admin.topics.watermarks(topic.leaders().keys() & set(topic.places(numbers))).items():
+        for partition, (_, end) in admin.topics.watermarks(topic.leaders().keys() & set(topic.places(numbers))).items():
             if offset is not None and offset > end:
-                raise AdminError(f"{name}-{place.partition} has no offset {offset} yet; --before end deletes all that is there")
+                raise AdminError(
+                    f"{name}-{partition.partition} has no offset {offset} yet; --before end deletes all that is there"
+                )
 
     what = f"{counted(admin.topics.record_count(topic, numbers, offset), 'record')} of {name}"
     warn_of_dependents(admin, topics=[name])
@@ -112,12 +115,12 @@ def delete_records(target: Target, before: str, dry_run: bool, yes: bool, admin:
         starts = admin.topics.delete_records(dict.fromkeys(topic.places(numbers), LATEST if offset is None else offset))
     except PartialFailure as failure:
         failure.details = [
-            f"the records of {place} before offset {start} are deleted" for place, start in failure.results.items()
+            f"the records of {partition} before offset {start} are deleted" for partition, start in failure.results.items()
         ]
         if failure.code is ErrorCode.offset_out_of_range:
             failure.details = [*failure.details, "--before end deletes all that is there"]
         raise
-    rows = [{"partition": place.partition, "log_start": start} for place, start in starts.items()]
+    rows = [{"partition": partition.partition, "log_start": start} for partition, start in starts.items()]
     print_rows(rows, output, columns=("partition", "log_start"))
 
 
@@ -146,11 +149,16 @@ def compact(name: str, wait: bool, dry_run: bool, yes: bool, admin: Admin, outpu
     if not wait and output == "table":
         say(f"{name}: each replica compacts its log; `quorumlog topics describe {name}` shows the progress")
         return
-    found = logs.wait_for_compaction(name, request, TERMINAL, patience(COMPACTION_S)) if wait else []
+    replicas = logs.wait_for_compaction(name, request, TERMINAL, patience(COMPACTION_S)) if wait else []
     rows = [
-        {"partition": one.partition, "node": one.node, "dirty": one.dirty_ratio, "compacted": utc_text(one.last_run_ms)}
-        for one in found
+        {
+            "partition": replica.partition,
+            "node": replica.node,
+            "dirty": replica.dirty_ratio,
+            "compacted": utc_text(replica.last_run_ms),
+        }
+        for replica in replicas
     ]
     print_rows(rows, output, columns=("partition", "node", "dirty", "compacted"))
-    if wait and logs.without_state(name, found):
+    if wait and logs.without_state(name, replicas):
         raise AdminError(f"not all replicas of {name} are compacted yet")

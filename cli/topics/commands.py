@@ -75,8 +75,8 @@ def list_topics(admin: Admin, output: str) -> None:
             "name": name,
             "partitions": len(topic.partitions),
             "replication_factor": topic.replication_factor,
-            "under_replicated": sum(len(one.in_sync) < len(one.replicas) for one in topic.partitions),
-            "leaderless": sum(one.leader is None for one in topic.partitions),
+            "under_replicated": sum(len(partition.in_sync) < len(partition.replicas) for partition in topic.partitions),
+            "leaderless": sum(partition.leader is None for partition in topic.partitions),
         }
         for name, topic in admin.topics.all().items()
     ]
@@ -104,7 +104,8 @@ def describe(name: str, admin: Admin, output: str) -> None:
 
     topic = admin.topics.describe(name)
     settings = _if_permitted("settings", lambda: admin.configs.describe(Resource.topic(name))) or {}
-    own, rows = {key: one.value for key, one in settings.items() if one.source == "topic"}, _partition_rows(topic)
+    own = {key: config.value for key, config in settings.items() if config.source == "topic"}
+    rows = _partition_rows(topic)
     _add_logs(rows, admin, topic)
     if is_compacted := bool(settings) and "compact" in (settings["cleanup.policy"].value or ""):
         _add_compactions(rows, admin, name)
@@ -131,8 +132,13 @@ def describe(name: str, admin: Admin, output: str) -> None:
 
 def _partition_rows(topic: Topic) -> list[Row]:
     return [
-        {"partition": one.number, "leader": one.leader, "replicas": one.replicas, "in_sync": sorted(one.in_sync)}
-        for one in topic.partitions
+        {
+            "partition": partition.number,
+            "leader": partition.leader,
+            "replicas": partition.replicas,
+            "in_sync": sorted(partition.in_sync),
+        }
+        for partition in topic.partitions
     ]
 
 
@@ -140,20 +146,22 @@ def _add_logs(rows: list[Row], admin: Admin, topic: Topic) -> None:
     """Add each partition's log start offset, log end offset and sizes to its row. Unknown values are None."""
     logs, _ = partly(lambda: admin.topics.watermarks(topic.leaders()))
     sizes = _if_permitted("sizes", lambda: admin.logs.sizes(topic.places())) or {}
-    for row, place in zip(rows, topic.places(), strict=True):
-        (start, end), found = logs.get(place, (None, None)), sizes.get(place, {})
-        row.update(log_start=start, log_end=end, bytes=found.get(row["leader"]), bytes_on=found)
+    for row, partition in zip(rows, topic.places(), strict=True):
+        (start, end), size_by_node = logs.get(partition, (None, None)), sizes.get(partition, {})
+        row.update(log_start=start, log_end=end, bytes=size_by_node.get(row["leader"]), bytes_on=size_by_node)
 
 
 def _add_compactions(rows: list[Row], admin: Admin, name: str) -> None:
     """Add the compaction state of each partition's replicas to its row. The table's columns show the leader's."""
     for row in rows:
         row.update(dirty=None, compacted=None, compactions=[])
-    for one in admin.logs.compactions(name):
-        for row in rows[one.partition : one.partition + 1]:  # none, if the partition is new
-            row["compactions"].append({"node": one.node, "dirty_ratio": one.dirty_ratio, "last_run_ms": one.last_run_ms})
-            if one.node == row["leader"]:
-                row.update(dirty=one.dirty_ratio, compacted=utc_text(one.last_run_ms))
+    for compaction in admin.logs.compactions(name):
+        for row in rows[compaction.partition : compaction.partition + 1]:  # none, if the partition is new
+            row["compactions"].append(
+                {"node": compaction.node, "dirty_ratio": compaction.dirty_ratio, "last_run_ms": compaction.last_run_ms}
+            )
+            if compaction.node == row["leader"]:
+                row.update(dirty=compaction.dirty_ratio, compacted=utc_text(compaction.last_run_ms))
 
 
 def _add_tiers(rows: list[Row], admin: Admin, name: str) -> bool:
@@ -164,9 +172,10 @@ def _add_tiers(rows: list[Row], admin: Admin, name: str) -> bool:
     tiers = read_tiers(admin, name)
     for row in rows:
         row.update(tier=None, local_start=None, remote=None, upload_lag=None)
-        if (one := tiers.get(row["partition"])) is not None:
-            row.update(tier=plain(one), local_start=one.local_start_offset, remote=size_text(one.remote_bytes))
-            row.update(upload_lag=lag_text(one.lag_bytes, one.lag_ms))
+        tier = tiers.get(row["partition"])
+        if tier is not None:
+            row.update(tier=plain(tier), local_start=tier.local_start_offset, remote=size_text(tier.remote_bytes))
+            row.update(upload_lag=lag_text(tier.lag_bytes, tier.lag_ms))
     return bool(tiers)
 
 

@@ -125,9 +125,9 @@ def _preview(plan: "Plan", wait_s: float) -> list[str]:
 def _groups(groups: "Sequence[Waiting]") -> list[str]:
     """Return a sentence for each consumer group that must read earlier records before it gets the new partitions."""
     return [
-        f"Group {one.group} waits for the partitions {some_of(one.partitions)}, "
-        f"with {counted(one.records, 'record')} to read before." + " It has no members." * (one.members == 0)
-        for one in groups
+        f"Group {waiting.group} waits for the partitions {some_of(waiting.partitions)}, "
+        f"with {counted(waiting.records, 'record')} to read before." + " It has no members." * (waiting.members == 0)
+        for waiting in groups
     ] or ["No group waits."]
 
 
@@ -177,7 +177,12 @@ def _check(admin: Admin, name: str, output: str) -> None:
             f"{name}: {order.before} -> {counted(order.after, 'partition')}; "
             f"{counted(order.keys, 'key has', 'keys have')} moved, {counted(order.late, 'record is', 'records are')} late"
         )
-        say(*(f"  {name}-{one.partition} at {one.offset}, {utc_text(one.timestamp_ms)}: key {one.key}" for one in order.examples))
+        say(
+            *(
+                f"  {name}-{example.partition} at {example.offset}, {utc_text(example.timestamp_ms)}: key {example.key}"
+                for example in order.examples
+            )
+        )
         say(*_groups(order.groups))
     if order.late:
         raise AdminError(f"the order is broken: {counted(order.late, 'record')} went to an old partition after the key had moved")

@@ -64,10 +64,12 @@ def move(
         _cancel(admin, topic.places(target[1]), dry_run=dry_run, yes=yes)
         return
     wanted = spread(nodes, topic.places(target[1]))
-    lines = [f"{place}: {_ids(topic.partitions[place.partition].replicas)} -> {_ids(new)}" for place, new in wanted.items()]
+    lines = [
+        f"{partition}: {_ids(topic.partitions[partition.partition].replicas)} -> {_ids(new)}" for partition, new in wanted.items()
+    ]
     action = f"reassign {counted(len(wanted), 'partition')} of {topic.name} to {_ids(nodes)}"
-    if other := {len(topic.partitions[place.partition].replicas) for place in wanted} - {len(nodes)}:
-        change = f"the replication factor changes from {_ids(sorted(other))} to {len(nodes)}"
+    if old_factors := {len(topic.partitions[partition.partition].replicas) for partition in wanted} - {len(nodes)}:
+        change = f"the replication factor changes from {_ids(sorted(old_factors))} to {len(nodes)}"
         notify(f"{change}, because each node of --to gets a replica. `quorumlog balance run` only spreads the replicas")
     _warn_of_shared_hosts(admin, nodes)
     if may(action, dry_run=dry_run, yes=yes, check=partial(admin.moves.start, wanted, validate_only=True)):
@@ -75,12 +77,12 @@ def move(
     say(*lines)
     if dry_run or not wait:
         return
-    found = admin.moves.wait(wanted, TERMINAL, patience(STALLED_S))
+    states = admin.moves.wait(wanted, TERMINAL, patience(STALLED_S))
     admin.moves.lift_throttles([topic.name], ended=wanted)
-    for place, one in found.items():
-        say(f"{place}: on {_ids(one.replicas)}, in sync {_ids(sorted(one.in_sync))}, leader {one.leader}")
-    if others := astray(wanted, found):
-        raise AdminError(f"{others[0]} did not reach its new replicas: the move was changed or cancelled")
+    for partition, state in states.items():
+        say(f"{partition}: on {_ids(state.replicas)}, in sync {_ids(sorted(state.in_sync))}, leader {state.leader}")
+    if not_arrived := astray(wanted, states):
+        raise AdminError(f"{not_arrived[0]} did not reach its new replicas: the move was changed or cancelled")
 
 
 def _warn_of_shared_hosts(admin: Admin, nodes: Sequence[int]) -> None:
@@ -93,12 +95,13 @@ def _warn_of_shared_hosts(admin: Admin, nodes: Sequence[int]) -> None:
             notify(f"warning: the nodes {_ids(shared)} share the host {host}, so their replicas can fail together")
 
 
-def _cancel(admin: Admin, places: Sequence[TopicPartition], *, dry_run: bool, yes: bool) -> None:
+def _cancel(admin: Admin, partitions: Sequence[TopicPartition], *, dry_run: bool, yes: bool) -> None:
     """Cancel the reassignments of these partitions after confirmation. Raises AdminError if none is being moved."""
-    if not (moving := admin.moves.cancel(places, validate_only=True)):
-        raise AdminError(f"no partition of {places[0].topic} is being moved")
+    moving = admin.moves.cancel(partitions, validate_only=True)
+    if not moving:
+        raise AdminError(f"no partition of {partitions[0].topic} is being moved")
     if may(f"cancel the reassignment of {some_of(moving)}", dry_run=dry_run, yes=yes):
-        say(*(f"{place}: the move was cancelled" for place in admin.moves.cancel(moving)))
+        say(*(f"{partition}: the move was cancelled" for partition in admin.moves.cancel(moving)))
 
 
 @click.command("reassignments")
@@ -113,9 +116,15 @@ def moves(lift_throttles: bool, admin: Admin, output: str) -> None:
     quorumlog topics reassignments --watch 2
     """
     rows = [
-        {"topic": place.topic, "partition": str(place), "from": one.move.origin, "to": one.move.to, "share": round(one.share, 3)}
-        | {"copied": f"{'#' * round(BAR_WIDTH * one.share):.<{BAR_WIDTH}} {one.share:4.0%}"}
-        for place, one in admin.moves.copies().items()
+        {
+            "topic": partition.topic,
+            "partition": str(partition),
+            "from": copy.move.origin,
+            "to": copy.move.to,
+            "share": round(copy.share, 3),
+        }
+        | {"copied": f"{'#' * round(BAR_WIDTH * copy.share):.<{BAR_WIDTH}} {copy.share:4.0%}"}
+        for partition, copy in admin.moves.copies().items()
     ]
     print_rows(rows, output, columns=("partition", "from", "to", "copied"))
     if lift_throttles:
@@ -138,22 +147,25 @@ def elect(target: Target | None, unclean: bool, dry_run: bool, yes: bool, admin:
     quorumlog topics elect orders:3 --unclean
     """
     target = target and resolved(admin, target, yes=yes)
-    places = admin.topics.describe(target[0]).places(target[1]) if target else None
+    partitions = admin.topics.describe(target[0]).places(target[1]) if target else None
     if dry_run or will_ask(yes=yes):
         topics = [admin.topics.describe(target[0])] if target else admin.topics.all().values()
         needed = [
-            place
+            partition
             for topic in topics
-            for place in topic.places(target[1] if target else ())
-            if (one := topic.partitions[place.partition]).leader is None or not (unclean or one.leader == one.replicas[0])
+            for partition in topic.places(target[1] if target else ())
+            if (state := topic.partitions[partition.partition]).leader is None
+            or not (unclean or state.leader == state.replicas[0])
         ]
-        whom = "any live replica, which can lose records," if unclean else "the preferred replica"
-        if not may(f"elect {whom} for {some_of(needed) or 'no partition'}", dry_run=dry_run, yes=yes, output=output):
+        candidate = "any live replica, which can lose records," if unclean else "the preferred replica"
+        if not may(f"elect {candidate} for {some_of(needed) or 'no partition'}", dry_run=dry_run, yes=yes, output=output):
             return
-    results = admin.moves.elect(places, unclean=unclean)
-    rows = [{"partition": str(place), "result": error.message if error else "elected"} for place, error in results.items()]
+    results = admin.moves.elect(partitions, unclean=unclean)
+    rows = [
+        {"partition": str(partition), "result": error.message if error else "elected"} for partition, error in results.items()
+    ]
     print_rows(rows, output, columns=("partition", "result"))
-    if failed := [place for place, error in results.items() if error and error.code is not ErrorCode.election_not_needed]:
+    if failed := [partition for partition, error in results.items() if error and error.code is not ErrorCode.election_not_needed]:
         raise AdminError(f"{len(failed)} of {len(results)} elections have failed, such as that of {failed[0]}")
 
 
