@@ -42,15 +42,15 @@ class Group(click.Group):
         try:
             return super().invoke(ctx)
         except click.NoSuchOption as error:
-            if ours := KAFKAS_OPTIONS.get((str(ctx.invoked_subcommand), error.option_name)):
-                raise click.UsageError(f"No such option: {error.option_name}. Use {ours}.", error.ctx) from None
+            if equivalent := KAFKAS_OPTIONS.get((str(ctx.invoked_subcommand), error.option_name)):
+                raise click.UsageError(f"No such option: {error.option_name}. Use {equivalent}.", error.ctx) from None
             raise
 
     def main_spelling(self, ctx: click.Context, name: str) -> str:
         """Return the main name of the command that an alias, a singular or a plural refers to. An unknown name is unchanged."""
-        known = {*self.list_commands(ctx), *self.unlisted}
-        found = next((one for one in (name, f"{name}s", name.removesuffix("s")) if one in known), name)
-        return self.aliases.get(found, found)
+        names = {*self.list_commands(ctx), *self.unlisted}
+        matched = next((spelling for spelling in (name, f"{name}s", name.removesuffix("s")) if spelling in names), name)
+        return self.aliases.get(matched, matched)
 
     def resolve_command(self, ctx: click.Context, args: list[str]) -> tuple[str | None, click.Command | None, list[str]]:
         name = self.main_spelling(ctx, args[0])
@@ -58,7 +58,10 @@ class Group(click.Group):
             import difflib  # only errors need it
 
             similar = difflib.get_close_matches(name.lower(), [*self.list_commands(ctx), *self.aliases], n=1)
-            ctx.fail(f"No such command {name!r}." + "".join(f" Did you mean {self.aliases.get(one, one)!r}?" for one in similar))
+            ctx.fail(
+                f"No such command {name!r}."
+                + "".join(f" Did you mean {self.aliases.get(suggestion, suggestion)!r}?" for suggestion in similar)
+            )
         return super().resolve_command(ctx, [name, *args[1:]])
 
 

@@ -21,9 +21,9 @@ def may_alter(admin: Admin, resource: Resource, changes: Sequence[Change], *, dr
             from quorumlog.admin.diagnosis.consequences import before_and_after, of_settings
 
             with suppress(Refused):  # the user may change settings, but not see them
-                old, new = before_and_after(admin, resource.name, {one.name: one.value for one in changes})
+                old, new = before_and_after(admin, resource.name, {change.name: change.value for change in changes})
                 warnings = of_settings(admin, admin.topics.describe(resource.name), old, new)
     for warning in warnings:
         notify(warning)
-    named = ", ".join(one.name for one in changes)  # a value may be a secret
-    return may(f"change {named} of {resource}", dry_run=dry_run, yes=yes or not warnings)
+    names = ", ".join(change.name for change in changes)  # a value may be a secret
+    return may(f"change {names} of {resource}", dry_run=dry_run, yes=yes or not warnings)

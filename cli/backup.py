@@ -127,15 +127,17 @@ def verify(directory: Place, output: str) -> None:
     """
     from quorumlog.admin.backup.verify import check
 
-    found = check(Catalogue(directory), TERMINAL)
+    result = check(Catalogue(directory), TERMINAL)
     if output != "table":
-        print_data(output, {"topics": found.topics, "records": found.records, "bytes": found.size, "problems": found.problems})
-    elif not found.problems:
-        click.echo(f"valid: {counted(found.topics, 'topic')}, {counted(found.records, 'record')}, {size_text(found.size)}")
-    if not found.has_settings:
+        print_data(
+            output, {"topics": result.topics, "records": result.records, "bytes": result.size, "problems": result.problems}
+        )
+    elif not result.problems:
+        click.echo(f"valid: {counted(result.topics, 'topic')}, {counted(result.records, 'record')}, {size_text(result.size)}")
+    if not result.has_settings:
         click.echo(NO_SETTINGS, err=True)
-    if found.problems:
-        raise click.ClickException("\n".join(found.problems))
+    if result.problems:
+        raise click.ClickException("\n".join(result.problems))
 
 
 class PointInTime(NamedTuple):
@@ -147,8 +149,8 @@ class PointInTime(NamedTuple):
 
 def point_in_time(text: str) -> PointInTime:
     """Parse a command-line argument that is an age (2h) or a time (2025-01-31T12:00Z)."""
-    if isinstance(found := goal(text), At | Ago):
-        return PointInTime(text, found.timestamp_ms)
+    if isinstance(position := goal(text), At | Ago):
+        return PointInTime(text, position.timestamp_ms)
     raise click.BadParameter(f"{text!r} is neither an age such as 2h nor a time such as 2025-01-31T12:00Z")
 
 
@@ -209,18 +211,20 @@ def restore(
     with nullcontext() if dry_run and not isinstance(directory, Path) else locked(directory):
         restoration = Restoration(admin_of(bootstrap_servers), Catalogue(directory), Choice(**choice), TERMINAL)
         planned = restoration.plan()
-        for line in [f"{one.topic.name}: {note}" for one in planned for note in one.topic.notes] + restoration.notes:
+        for line in [f"{work.topic.name}: {note}" for work in planned for note in work.topic.notes] + restoration.notes:
             notify(line)
         if not dry_run:
             restoration.run(planned)
-    rows = _with_left_out([_with_size(one.row()) for one in planned], restoration.left_out)
+    rows = _with_left_out([_with_size(work.row()) for work in planned], restoration.left_out)
     print_rows(rows, output, columns=("topic", "as", "partitions", "records", "size"))
     _conclude(restoration.problems, restoration.left_out, allow_loss=allow_loss)
 
 
 def _conclude(problems: Sequence[str], left_out: LeftOut, *, allow_loss: bool) -> None:
     """Fail the command if there were problems, or if records were left out and `allow_loss` is not set."""
-    if not allow_loss and (topics := [topic for topic, some in left_out.items() if any(one.is_loss for one in some)]):
+    if not allow_loss and (
+        topics := [topic for topic, omissions in left_out.items() if any(omission.is_loss for omission in omissions)]
+    ):
         problems = [*problems, f"the backup lacks records of {some_of(topics)}, as described above; --allow-loss accepts that"]
     if problems:
         raise click.ClickException(printable("; ".join(problems)))

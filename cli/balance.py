@@ -56,7 +56,8 @@ def plan(admin: Admin, output: str) -> None:
     print_rows([_move_row(move) for move in moves[:SHOWN_MAX]], "table", columns=MOVE_COLUMNS)
     if len(moves) > SHOWN_MAX:
         say(f"and {len(moves) - SHOWN_MAX} more; --output json shows them")
-    more, copied = "" if state.is_complete else "at least ", sum(move.copied_bytes for move in moves)
+    more = "" if state.is_complete else "at least "
+    copied = sum(move.copied_bytes for move in moves)
     say(
         f"{more}{counted(len(moves), 'reassignment, which copies', 'reassignments, which copy')} "
         f"{size_text(copied)}; begin them with: quorumlog balance run"

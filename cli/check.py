@@ -114,5 +114,5 @@ def _print(operations: Sequence[Operation], verdict: Verdict, limit: int) -> Non
 def _print_anomaly(operations: Sequence[Operation], anomaly: Anomaly) -> None:
     where = f"{anomaly.key}: " if anomaly.key is not None else ""
     say(f"  {where}{anomaly.message}")
-    for place, operation in excerpt(operations, anomaly):
-        say(f"    {describe(place, operation)}")
+    for index, operation in excerpt(operations, anomaly):
+        say(f"    {describe(index, operation)}")

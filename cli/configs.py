@@ -42,10 +42,10 @@ def describe(kind: str, name: str | None, is_for_all: bool, with_defaults: bool,
         quorumlog configs describe broker --all-brokers
         quorumlog configs describe broker 1
     """
-    resource = _chosen(kind, name, is_for_all=is_for_all)
+    resource = _selected_resource(kind, name, is_for_all=is_for_all)
     if resource.kind is Kind.TOPIC:
         admin.topics.describe(resource.name)
-    rows = [one.row() for one in admin.configs.describe(resource).values() if with_defaults or not one.is_default]
+    rows = [config.row() for config in admin.configs.describe(resource).values() if with_defaults or not config.is_default]
     print_rows(rows, output, columns=("name", "value", "source"))
 
 
@@ -80,7 +80,7 @@ def alter(
     Keep the records of all topics without a setting of their own for a week:
         quorumlog configs alter broker --all-brokers --set log.retention.ms=7d
     """
-    resource = _chosen(kind, name, is_for_all=is_for_all)
+    resource = _selected_resource(kind, name, is_for_all=is_for_all)
     if not settings and not deleted:
         raise click.UsageError("give --set KEY=VALUE or --delete KEY")
     if resource.kind is Kind.TOPIC:  # a group may get settings before its first member joins
@@ -93,7 +93,7 @@ def alter(
     say(f"{f'{kind} {name}' if name else 'all brokers'}: {counted(len(settings) + len(deleted), 'setting')} changed")
 
 
-def _chosen(kind: str, name: str | None, *, is_for_all: bool) -> Resource:
+def _selected_resource(kind: str, name: str | None, *, is_for_all: bool) -> Resource:
     """Return the topic, broker or group that the arguments KIND, NAME and --all-brokers select. Raises UsageError."""
     if is_for_all and (kind != "broker" or name is not None):
         raise click.UsageError("--all-brokers goes with `broker`, and without a NAME")
@@ -113,9 +113,9 @@ def _warn_of_unknown(admin: Admin, resource: Resource, names: list[str]) -> None
     """
     if resource == ALL_BROKERS:
         resource = Resource.broker(min(admin.metadata(()).brokers))  # any broker knows all names
-    found, _ = partly(lambda: admin.configs.describe_all([resource]))
-    known = [name for name, one in found.get(resource, {}).items() if not one.is_sensitive]
+    described, _ = partly(lambda: admin.configs.describe_all([resource]))
+    known_names = [name for name, config in described.get(resource, {}).items() if not config.is_sensitive]
     for name in names:
-        if known and name not in known:
-            notify(no_such_setting("broker", name, known))
+        if known_names and name not in known_names:
+            notify(no_such_setting("broker", name, known_names))
             notify("It is kept, and has no effect")

@@ -83,16 +83,18 @@ def consume(
     """
     if group is not None and (partitions or end or start not in RESETS):
         raise click.UsageError("a group has no --partition or --until, and --from beginning or end only")
-    admin, end = admin_of(bootstrap_servers), end or (LATEST if until_end else None)
-    places, committed = select(admin, topics, partitions, is_regex=is_regex), reads_committed(bootstrap_servers)
+    admin = admin_of(bootstrap_servers)
+    end = end or (LATEST if until_end else None)
+    selected = select(admin, topics, partitions, is_regex=is_regex)
+    committed = reads_committed(bootstrap_servers)
     if end is not None:
-        wanted = spans(admin, places, start, end, committed=committed)
+        wanted = spans(admin, selected, start, end, committed=committed)
     elif group is None:
-        wanted = open_spans(admin, places, start, committed=committed)
+        wanted = open_spans(admin, selected, start, committed=committed)
     with contextlib.suppress(KeyboardInterrupt):
         with ClusterWatch(bootstrap_servers, notify) as watch:
             if group is None:
-                topics_read = admin.metadata(sorted({one.topic for one in places})).topics.values() if end else ()
+                topics_read = admin.metadata(sorted({partition.topic for partition in selected})).topics.values() if end else ()
                 with Reader(bootstrap_servers, {"auto.offset.reset": "error"} if end else None) as reader:
                     messages = reader.follow(wanted, timeout_s, partial(_after_gap, admin))
                     count = _show_all(messages, show, count_max, lambda _: watch.on_record())
@@ -106,9 +108,9 @@ def consume(
                         watch.on_record()
                         member.done(message)
 
-                    ends = {place: span.end for place, span in wanted.items()} if end else None
+                    ends = {partition: span.end for partition, span in wanted.items()} if end else None
                     count = _show_all(
-                        member.follow(sorted({one.topic for one in places}), ends, timeout_s), show, count_max, done
+                        member.follow(sorted({partition.topic for partition in selected}), ends, timeout_s), show, count_max, done
                     )
                     is_complete = member.is_complete
         if end is not None and not is_complete and count != count_max:

@@ -33,7 +33,7 @@ def describe(topic: str, admin: Admin, output: str) -> None:
     \b
     quorumlog delays describe reminders
     """
-    rows = [plain(one) | {"next_due": _time(one.next_due_ms)} for one in admin.delays.counts(topic)]
+    rows = [plain(count) | {"next_due": _time(count.next_due_ms)} for count in admin.delays.counts(topic)]
     print_rows(rows, output, columns=("partition", "waiting", "bytes", "next_due"))
 
 
@@ -49,9 +49,9 @@ def list_records(target: Target, record_id: str | None, limit: int, admin: Admin
     \b
     quorumlog delays list reminders --max 10
     """
-    found = admin.delays.records(*resolved(admin, target), record_id=record_id, limit=limit + 1 if limit else None)
-    print_rows(_rows(found[: limit or None]), output, columns=COLUMNS)
-    if 0 < limit < len(found):
+    records = admin.delays.records(*resolved(admin, target), record_id=record_id, limit=limit + 1 if limit else None)
+    print_rows(_rows(records[: limit or None]), output, columns=COLUMNS)
+    if 0 < limit < len(records):
         click.echo(f"more than {counted(limit, 'record waits', 'records wait')}: see --max", err=True)
 
 
@@ -69,7 +69,8 @@ def cancel(target: Target, record_ids: Sequence[str], dry_run: bool, yes: bool, 
     quorumlog delays cancel reminders:2 @4711     # a record without an id, by its offset
     """
     target = resolved(admin, target, yes=yes)
-    cancelled, problems = list[DelayedRecord](), []
+    cancelled = list[DelayedRecord]()
+    problems = []
     if not dry_run:
         confirm(f"Cancel the delayed records {some_of(record_ids)} of {target[0]}?", yes=yes)
     try:
@@ -92,7 +93,7 @@ def cancel(target: Target, record_ids: Sequence[str], dry_run: bool, yes: bool, 
 
 
 def _rows(records: Sequence[DelayedRecord]) -> list[dict[str, Any]]:
-    return [plain(one) | {"due": _time(one.due_ms)} for one in records]
+    return [plain(record) | {"due": _time(record.due_ms)} for record in records]
 
 
 def _time(ms: int | None) -> str | None:

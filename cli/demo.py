@@ -113,14 +113,14 @@ class Story:
             stream = self._start_orders()
             try:
                 with progress("orders acknowledged", self._total) as self._advance:
-                    victim = self._lose_the_busiest_node(stream)
+                    victim = self._kill_busiest_node(stream)
                     self._bring_back(victim, stream)
                     self._await_last_acknowledgment(stream)
             finally:
                 stream.abort()
             is_good = self._judge(stream)
             with contextlib.suppress(StopRequested):
-                self._await_person("The cluster is still up: look around. Enter ends the demo")
+                self._wait_for_enter("The cluster is still up: look around. Enter ends the demo")
             return is_good
         finally:
             self._closing.close()
@@ -149,7 +149,7 @@ class Story:
     def _start_console(self) -> None:
         url = self._nodes.start_console(self._ports.base_port + CONSOLE_PORT_OFFSET)
         self._say(f"the console is at [bold]{url}[/]")
-        self._await_person("Open it, and watch the map of the nodes. Enter starts the orders")
+        self._wait_for_enter("Open it, and watch the map of the nodes. Enter starts the orders")
 
     def _start_orders(self) -> OrderStream:
         orders = orders_in(self._events, self._total) if self._events else made_up_orders(self._total)
@@ -161,12 +161,12 @@ class Story:
         stream.start()
         return stream
 
-    def _lose_the_busiest_node(self, stream: OrderStream) -> int:
+    def _kill_busiest_node(self, stream: OrderStream) -> int:
         """Kill the node that leads the most partitions, wait until they accept orders again, and return its id."""
         self._wait(stream, lambda: stream.sent >= KILL_AT * self._total, "orders to flow")
-        led = {one.number: one.leader for one in self._partitions() if one.leader is not None}
-        victim = Counter(led.values()).most_common(1)[0][0]
-        partitions = sorted(number for number, leader in led.items() if leader == victim)
+        leaders = {partition.number: partition.leader for partition in self._partitions() if partition.leader is not None}
+        victim = Counter(leaders.values()).most_common(1)[0][0]
+        partitions = sorted(number for number, leader in leaders.items() if leader == victim)
         fail_over = stream.watch_fail_over(partitions)
         self._nodes.kill(victim)
         self._say(f"[bold red]{self._nodes.killing} node {victim}[/], the leader of partitions {_listed(partitions)}")
@@ -210,7 +210,7 @@ class Story:
         return self._admin.topics.describe(TOPIC).partitions
 
     def _is_all_in_sync(self) -> bool:
-        return all(len(one.in_sync) == NODE_COUNT for one in self._partitions())
+        return all(len(partition.in_sync) == NODE_COUNT for partition in self._partitions())
 
     def _wait(self, stream: OrderStream, is_done: Callable[[], bool], what: str, *, must_run: bool = True) -> None:
         """Poll until `is_done` returns True, and update the progress bar meanwhile.
@@ -225,11 +225,12 @@ class Story:
                 raise DemoError(f"the orders ended while waiting for {what}")
             if time.monotonic() > deadline:
                 raise DemoError(f"{what} did not happen within {STEP_TIMEOUT_S:g} s")
-            shown, self._shown = self._shown, stream.acknowledged
+            shown = self._shown
+            self._shown = stream.acknowledged
             self._advance(self._shown - shown)
             time.sleep(CHECK_S)
 
-    def _await_person(self, text: str) -> None:
+    def _wait_for_enter(self, text: str) -> None:
         """Print `text` and wait for Enter, but only if the demo runs with --console on a terminal."""
         if not (self._is_watched and sys.stdin.isatty()):
             return

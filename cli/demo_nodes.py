@@ -18,7 +18,9 @@ class ProcessNodes:
     killing = "kill -9"  # how the demo's output names a kill
 
     def __init__(self, directory: Path, base_port: int, closing: ExitStack, check: Callable[[], None], timeout_s: float) -> None:
-        self._closing, self._check, self._timeout_s = closing, check, timeout_s
+        self._closing = closing
+        self._check = check
+        self._timeout_s = timeout_s
         self._processes = LocalProcesses(directory, die_with_parent=True, on_wait=check)
         closing.callback(self._processes.kill_all)
         self._processes.up(node_count=NODE_COUNT, base_port=base_port, timeout_s=timeout_s)
@@ -52,7 +54,8 @@ class MemoryNodes:
         self._cluster = closing.enter_context(Cluster(NODE_COUNT, base_port=base_port))
         closing.callback(self._write_logs, directory)
         self.bootstrap_servers = self._cluster.bootstrap_servers
-        self.kill, self.start = self._cluster.kill, self._cluster.start
+        self.kill = self._cluster.kill
+        self.start = self._cluster.start
 
     def start_console(self, port: int) -> str:
         """Start the web console in this process, and return its URL."""

@@ -16,7 +16,9 @@ def warn_of_dependents(admin: Admin, **removed: Any) -> bool:
     from quorumlog.admin.dependents.search import dependents_of
 
     dependents = dependents_of(admin, Removal(**removed))
-    lines = [f"warning: {one}" for one in dependents.found] + [f"not checked: {one}" for one in dependents.not_checked]
+    lines = [f"warning: {description}" for description in dependents.found] + [
+        f"not checked: {description}" for description in dependents.not_checked
+    ]
     for line in lines:
         notify(line)
     return bool(lines)

@@ -127,17 +127,17 @@ def show(topic: str, full: bool, count_max: int, bootstrap_servers: Servers, out
     JSON: one object per line, with the record, its position in the source topic, and the cause.
     """
     with closing(_selected(admin_of(bootstrap_servers), topic, **selection, warn=notify)) as letters:
-        found = list(islice(letters, count_max))
-    if len(found) == count_max:
+        records = list(islice(letters, count_max))
+    if len(records) == count_max:
         click.echo(f"only the first {count_max}; see --max", err=True)
     if output != "table":
-        for letter in found:
+        for letter in records:
             print_item(output, letter.fields())
     elif full:
-        for letter in found:
+        for letter in records:
             _print_full(letter)
     else:
-        print_rows([_row(letter) for letter in found], output, LETTER_COLUMNS)
+        print_rows([_row(letter) for letter in records], output, LETTER_COLUMNS)
 
 
 @dlq.command()
@@ -164,19 +164,21 @@ def replay(topic: str, is_to_source: bool, dry_run: bool, bootstrap_servers: Ser
     unless the original of a queue is gone or may be deleted soon: then all groups of its topic receive a copy.
     Records of Kafka Connect and Spring Kafka need --to-source.
     """
-    admin, target = admin_of(bootstrap_servers), to_source if is_to_source else to_group
-    letters, router = _selected(admin, topic, **selection), Router(admin, target)
+    admin = admin_of(bootstrap_servers)
+    target = to_source if is_to_source else to_group
+    letters = _selected(admin, topic, **selection)
+    router = Router(admin, target)
     if selection["ids"]:  # check first: a mistyped id must not stop another replay that is running
-        _all_named(admin, topic, selection)
+        _selected_positions(admin, topic, selection)
     if dry_run:
         _preview(topic, router, letters, output)
         return
     count = Replay(admin, topic).send_routed(letters, router)
-    _conclude(router, count)
+    _report_routing(router, count)
     print_result(output, {"topic": topic, "result": "replayed", "count": count}, f"{counted(count, 'record')} replayed")
 
 
-def _conclude(router: Router, count: int = 0) -> None:
+def _report_routing(router: Router, count: int = 0) -> None:
     """Print the router's warning, if any, and let it raise an error for records that it could not route."""
     if router.warning:
         notify(router.warning)
@@ -186,12 +188,13 @@ def _conclude(router: Router, count: int = 0) -> None:
 def _preview(topic: str, router: Router, letters: Iterable[Letter], output: str) -> None:
     """Print how many dead-letter records a replay would send to each topic and group."""
     counts = router.preview(letters)
-    targets, lines = [], []
+    targets = []
+    lines = []
     for (name, group), count in sorted(counts.items()):
         targets.append({"topic": name, "group": group or None, "count": count})
         lines.append(f"would replay {counted(count, 'record')} " + (f"of {name} to group {group}" if group else f"to {name}"))
     print_result(output, {"topic": topic, "result": "would be replayed", "count": counts.total(), "targets": targets}, *lines)
-    _conclude(router)
+    _report_routing(router)
 
 
 @dlq.command()
@@ -206,23 +209,24 @@ def discard(topic: str, dry_run: bool, yes: bool, bootstrap_servers: Servers, ou
     Example: quorumlog dlq discard dlq.images --record 0:17
     """
     admin = admin_of(bootstrap_servers)
-    places = _all_named(admin, topic, selection)
-    result, records = {"topic": topic, "count": len(places)}, counted(len(places), "record")
-    if may(f"discard {records} of {topic}", dry_run=dry_run, yes=yes or not places, output=output):
-        if places:  # this stops a running replay
-            Replay(admin, topic).discard(places)
+    positions = _selected_positions(admin, topic, selection)
+    result = {"topic": topic, "count": len(positions)}
+    records = counted(len(positions), "record")
+    if may(f"discard {records} of {topic}", dry_run=dry_run, yes=yes or not positions, output=output):
+        if positions:  # this stops a running replay
+            Replay(admin, topic).discard(positions)
         print_result(output, result | {"result": "discarded"}, f"{records} discarded")
     else:
         print_result(output, result | {"result": "would be discarded"})
 
 
-def _all_named(admin: Admin, topic: str, selection: dict[str, Any]) -> list[Place]:
+def _selected_positions(admin: Admin, topic: str, selection: dict[str, Any]) -> list[Place]:
     """Return the partition and offset of each selected dead-letter record. Raises NotFound if a --record or --id matches none."""
     missing: list[str] = []
-    places = [letter.place for letter in _selected(admin, topic, **selection, on_missing=missing.append)]
+    positions = [letter.place for letter in _selected(admin, topic, **selection, on_missing=missing.append)]
     if missing:
         raise NotFound(f"{missing[0]}; nothing was changed")
-    return places
+    return positions
 
 
 def _selected(
@@ -241,9 +245,12 @@ def _selected(
 
     At the end, call `on_missing` with a message if some of `places` or `ids` matched no record.
     """
-    wanted, missing = wants(places, cause, group, ids), {*ids, *("{}:{}".format(*one) for one in places)}
+    wanted = wants(places, cause, group, ids)
+    missing = {*ids, *("{}:{}".format(*position) for position in places)}
     with closing(read_letters(admin, topic, start)) as letters:
-        for letter in LetterGuard(admin, topic, warn).checked(one for one in letters if accepts(one.message) and wanted(one)):
+        for letter in LetterGuard(admin, topic, warn).checked(
+            candidate for candidate in letters if accepts(candidate.message) and wanted(candidate)
+        ):
             missing -= {letter.causes.get(SHARE_ID, ""), "{}:{}".format(*letter.place)}
             yield letter
     if missing:
@@ -264,7 +271,8 @@ def _row(letter: Letter) -> dict[str, Any]:
 
 def _print_full(letter: Letter) -> None:
     """Print a dead-letter record with its headers, its value and its stack trace."""
-    row, value = _row(letter), letter.message.value()
+    row = _row(letter)
+    value = letter.message.value()
     row |= {"id": letter.causes[SHARE_ID]} if SHARE_ID in letter.causes else {}
     say(*(f"{name + ':':<10}{text}" for name, text in row.items()))
     say(*(f"{'header:':<10}{header}" for header in letter.fields()["headers"]))
