@@ -29,13 +29,14 @@ def describe(admin: Admin, output: str) -> None:
 
     Only quorumlog.version can be changed. The other features are those of Apache Kafka that clients use.
     """
-    found = admin.features.describe()
+    described = admin.features.describe()
     rows = [
-        {"feature": name, "level": one.level, "supported": f"{one.least} to {one.most}"} for name, one in found.features.items()
+        {"feature": name, "level": feature.level, "supported": f"{feature.least} to {feature.most}"}
+        for name, feature in described.features.items()
     ]
-    print_rows(rows, output, columns=("feature", "level", "supported"), data={"features": rows, "nodes": plain(found.nodes)})
+    print_rows(rows, output, columns=("feature", "level", "supported"), data={"features": rows, "nodes": plain(described.nodes)})
     if output == "table":
-        say(*found.findings())
+        say(*described.findings())
 
 
 @features.command()
@@ -51,12 +52,12 @@ def upgrade(level: int | None, dry_run: bool, yes: bool, admin: Admin) -> None:
     quorumlog features upgrade --dry-run
     quorumlog features upgrade --yes
     """
-    found = admin.features.describe()
-    wanted = level or max(found.level, found.highest)
-    if wanted == found.level:
+    described = admin.features.describe()
+    wanted = level or max(described.level, described.highest)
+    if wanted == described.level:
         say(f"{FEATURE} has level {wanted} already")
     else:
-        _change(admin, found.level, wanted, Direction.UPGRADE, dry_run=dry_run, yes=yes)
+        _change(admin, described.level, wanted, Direction.UPGRADE, dry_run=dry_run, yes=yes)
 
 
 @features.command()
@@ -73,10 +74,10 @@ def downgrade(level: int, unsafe: bool, dry_run: bool, yes: bool, admin: Admin) 
     _change(admin, admin.features.describe().level, level, direction, dry_run=dry_run, yes=yes)
 
 
-def _change(admin: Admin, held: int, wanted: int, direction: Direction, *, dry_run: bool, yes: bool) -> None:
+def _change(admin: Admin, current: int, wanted: int, direction: Direction, *, dry_run: bool, yes: bool) -> None:
     """Change the feature level if the controller accepts it and the operator confirms. A dry run only validates it."""
     admin.features.update(wanted, direction, validate_only=True)
-    click.echo(f"{FEATURE}: from level {held} to level {wanted}", err=True)
+    click.echo(f"{FEATURE}: from level {current} to level {wanted}", err=True)
     if dry_run:
         click.echo("the controller agrees; nothing was changed")
         return

@@ -92,11 +92,12 @@ def describe(group: str, admin: Admin, output: str) -> None:
     if output != "table":
         print_data(output, description)
         return
-    members, coordinator = description["members"], description["coordinator"]
+    members = description["members"]
+    coordinator = description["coordinator"]
     state = f"{description['state']}, {description['type']}"
     say(f"{group}: {state}, coordinator {coordinator}, lag {description['lag']}")
     if members:
-        rows = [one | {"assigned": [*map(with_hyphen, one["assigned"])]} for one in members]
+        rows = [member | {"assigned": [*map(with_hyphen, member["assigned"])]} for member in members]
         print_rows(rows, output, columns=MEMBER_COLUMNS)
         click.echo()
     if description["type"] == SHARE:
@@ -107,13 +108,15 @@ def describe(group: str, admin: Admin, output: str) -> None:
 
 def _share_rows(description: dict[str, Any]) -> list[dict[str, Any]]:
     """Return a row for each partition of a share group, with the state of its deliveries where that is known."""
-    known = {(one["topic"], one["partition"]): one for one in description["deliveries"]}
+    by_partition = {(deliveries["topic"], deliveries["partition"]): deliveries for deliveries in description["deliveries"]}
     rows = []
     for row in description["partitions"]:
         shown = dict.fromkeys(SHARE_COLUMNS) | row | {"start": row["committed"]}
-        if (one := known.get((row["topic"], row["partition"]))) is not None:
-            waiting, lock = one["backing_off"] + one["waiting_for_key"] + one["archiving"], one["oldest_lock"]
-            shown |= one | {"waiting": waiting, "oldest_lock": lock and age(lock["age_s"])}
+        deliveries = by_partition.get((row["topic"], row["partition"]))
+        if deliveries is not None:
+            waiting = deliveries["backing_off"] + deliveries["waiting_for_key"] + deliveries["archiving"]
+            lock = deliveries["oldest_lock"]
+            shown |= deliveries | {"waiting": waiting, "oldest_lock": lock and age(lock["age_s"])}
         rows.append(shown)
     return rows
 
@@ -169,25 +172,29 @@ def reset(
     if not exists and not create:
         notify(str(admin.groups.not_found(group)))  # it names a similar one, in case of a typing error
     committed = offsets_of(admin, group)
-    places = places_to_reset(admin, [resolved(admin, one, yes=execute) for one in targets], committed)
-    new = plan_reset(admin, wanted, places, committed, round(time.time() * 1000))
-    if isinstance(wanted, Exactly) and (outside := [place for place in places if new[place] != wanted.offset]):
+    partitions = places_to_reset(admin, [resolved(admin, target, yes=execute) for target in targets], committed)
+    new_offsets = plan_reset(admin, wanted, partitions, committed, round(time.time() * 1000))
+    if isinstance(wanted, Exactly) and (
+        outside := [partition for partition in partitions if new_offsets[partition] != wanted.offset]
+    ):
         notify(f"warning: offset {wanted.offset} is outside the log of {some_of(outside)}, so the nearest offset is used")
-    rows = [place._asdict() | {"committed": committed.get(place), "new": new[place]} for place in places]
+    rows = [
+        partition._asdict() | {"committed": committed.get(partition), "new": new_offsets[partition]} for partition in partitions
+    ]
     show = partial(print_rows, rows, output, columns=("topic", "partition", "committed", "new"))
-    is_asked = bool(new) and not dry_run and will_ask(yes=execute)
+    is_asked = bool(new_offsets) and not dry_run and will_ask(yes=execute)
     if is_asked:
         show()
         confirm(f"Reset the offsets of group {group!r}?", yes=False)
     execute = is_asked or (execute and not dry_run)
-    if execute and new:
-        set_offsets(admin, group, new, is_share=is_share)
+    if execute and new_offsets:
+        set_offsets(admin, group, new_offsets, is_share=is_share)
     if not is_asked:
         show()
     if not execute:
         hint = "" if dry_run else f"; add --yes to {'change the offsets' if exists else 'create the group'}"
         click.echo(f"nothing was changed{hint}", err=True)
-    elif new and not exists:
+    elif new_offsets and not exists:
         click.echo(f"created group {group!r}", err=True)
 
 
@@ -220,32 +227,35 @@ def delete_offsets(group: str, targets: tuple[Target, ...], dry_run: bool, yes: 
     """
     if not targets:
         raise click.UsageError("give --topic TOPIC[:PARTITION,...]")
-    targets = tuple(resolved(admin, one, yes=yes) for one in targets)
-    found, topics = admin.groups.describe(group), sorted({topic for topic, _ in targets})
+    targets = tuple(resolved(admin, target, yes=yes) for target in targets)
+    description = admin.groups.describe(group)
+    topics = sorted({topic for topic, _ in targets})
 
     def check() -> None:
         for topic, numbers in targets:
             admin.topics.describe(topic).places(numbers)
-        if found.type == SHARE:
+        if description.type == SHARE:
             admin.groups.require_idle(group)
-        elif read := [place.topic for member in found.members for place in member.assigned if place.topic in topics]:
-            raise click.ClickException(f"a member of group {group!r} reads {read[0]}; stop it first")
+        elif topics_in_use := [
+            partition.topic for member in description.members for partition in member.assigned if partition.topic in topics
+        ]:
+            raise click.ClickException(f"a member of group {group!r} reads {topics_in_use[0]}; stop it first")
 
-    if found.type == SHARE and any(numbers for _, numbers in targets):
+    if description.type == SHARE and any(numbers for _, numbers in targets):
         raise click.UsageError("the offsets of a share group can be deleted only for whole topics")
     warn_of_dependents(admin, groups=[group])
-    named = ", ".join(", ".join(f"{topic}-{one}" for one in numbers) or topic for topic, numbers in targets)
+    named = ", ".join(", ".join(f"{topic}-{number}" for number in numbers) or topic for topic, numbers in targets)
     if not may_remove(f"the offsets of group {group!r} in {named}", dry_run=dry_run, yes=yes, check=check):
         return
-    if found.type == SHARE:
+    if description.type == SHARE:
         admin.shares.forget(group, topics)
         say(f"{group}: deleted the offsets in {', '.join(topics)}")
         return
-    places: set[TopicPartition] = set()
+    partitions: set[TopicPartition] = set()
     for topic, numbers in targets:
-        places.update([TopicPartition(topic, number) for number in numbers] or admin.topics.describe(topic).places())
-    admin.groups.delete_offsets(group, sorted(places))
-    say(f"{group}: deleted {counted(len(places), 'offset')}")
+        partitions.update([TopicPartition(topic, number) for number in numbers] or admin.topics.describe(topic).places())
+    admin.groups.delete_offsets(group, sorted(partitions))
+    say(f"{group}: deleted {counted(len(partitions), 'offset')}")
 
 
 @groups.command()
@@ -275,11 +285,11 @@ def explain(group: str, admin: Admin, output: str) -> None:
     say(*report["findings"])
     if report["members"] and report["type"] != SHARE:  # the lag of a share group belongs to no member
         click.echo()
-        rows = [_shown(member) for member in sorted(report["members"], key=lambda one: -one["lag"])]
+        rows = [_member_row(member) for member in sorted(report["members"], key=lambda member: -member["lag"])]
         print_rows(rows[:SHOWN_MAX], "table", columns=EXPLAINED_COLUMNS)
 
 
-def _shown(member: dict[str, Any]) -> dict[str, Any]:
+def _member_row(member: dict[str, Any]) -> dict[str, Any]:
     """Return a group member as a table row, with readable ages and the number of its partitions."""
     times = {"waiting": age(member["waiting_s"]), "last_commit": age(member["last_commit_s"])}
     return member | times | {"partitions": len(member["assigned"]), "lag": f"{member['lag']:,}"}

@@ -193,14 +193,13 @@ def run(
         commit_size, commit_interval / 1000, declared(columns), until_current, skip_deleted, stop_at_mismatch, maintenance
     )
     update_metrics = serve_metrics(metrics, serve)
-    decoder, report = FieldDecoder(lambda: registry_of(url, bootstrap_servers), is_raw=raw), Report()
+    decoder = FieldDecoder(lambda: registry_of(url, bootstrap_servers), is_raw=raw)
+    report = Report()
 
     def show(progress: "Progress") -> None:
         update_metrics(progress)
-        doing, remark = (
-            f"{counted(progress.read, 'record')} read",
-            f"{progress.left} left, {counted(progress.rows, 'row')} committed",
-        )
+        doing = f"{counted(progress.read, 'record')} read"
+        remark = f"{progress.left} left, {counted(progress.rows, 'row')} committed"
         report.show(state="capturing", problem=progress.problem, done=progress.read, doing=doing, remark=remark)
 
     with StopSignals() as stop, open_lake(may_create=True) as opened:
@@ -243,12 +242,15 @@ def status(
         states = {topic: opened.table(topic).read() for topic in topics or opened.topics()}
     if missing := [topic for topic in topics if states[topic] is None]:
         raise click.ClickException(f"topic {missing[0]!r} has no table in this destination")
-    found = [status_of(admin, state) for state in states.values() if state]
-    if not found:
+    statuses = [status_of(admin, state) for state in states.values() if state]
+    if not statuses:
         raise click.ClickException("no topic has a table in this destination")
-    rows = [asdict(one) | {"last_commit": f"{age(max(0, time.time() - one.committed_ms / 1000))} ago"} for one in found]
-    print_rows(rows, output, COLUMNS, data=list(map(asdict, found)))
-    if problems := [one.problem for one in found if one.problem]:
+    rows = [
+        asdict(topic_status) | {"last_commit": f"{age(max(0, time.time() - topic_status.committed_ms / 1000))} ago"}
+        for topic_status in statuses
+    ]
+    print_rows(rows, output, COLUMNS, data=list(map(asdict, statuses)))
+    if problems := [topic_status.problem for topic_status in statuses if topic_status.problem]:
         raise click.ClickException("\n".join(dict.fromkeys(problems)))
 
 
@@ -293,10 +295,15 @@ def move(
         decoder = FieldDecoder(lambda: registry_of(None, admin.servers))
         sink = Sink(admin, opened, decoder, Options(), threading.Event())
         former = sink.move(topic, offsets, validate_only=True)
-        moves = ", ".join(f"{topic}-{one} from offset {former[one]} to {offsets[one]}" for one in sorted(offsets))
+        moves = ", ".join(
+            f"{topic}-{partition} from offset {former[partition]} to {offsets[partition]}" for partition in sorted(offsets)
+        )
         if may(f"move the sink of {moves}", dry_run=dry_run, yes=yes, output=output):
             former = sink.move(topic, offsets)
-    rows = [{"topic": topic, "partition": one, "from": former[one], "to": offsets[one]} for one in sorted(offsets)]
+    rows = [
+        {"topic": topic, "partition": partition, "from": former[partition], "to": offsets[partition]}
+        for partition in sorted(offsets)
+    ]
     print_rows(rows, output, ("topic", "partition", "from", "to"))
 
 
@@ -323,15 +330,18 @@ def migrate(
     from quorumlog.connect.lake import migration
 
     with open_lake(may_create=False) as opened:
-        found = [migration.migrate(opened, topic, validate_only=True) for topic in dict.fromkeys(topics or opened.topics())]
-        if not found:
+        migrations = [migration.migrate(opened, topic, validate_only=True) for topic in dict.fromkeys(topics or opened.topics())]
+        if not migrations:
             raise click.ClickException("no topic has a table in this destination")
-        names = ", ".join(f"{old} to {new} in {one.topic}" for one in found for old, new in one.renamed.items())
+        names = ", ".join(f"{old} to {new} in {result.topic}" for result in migrations for old, new in result.renamed.items())
         if may(f"rename {names}", dry_run=dry_run, yes=yes, output=output) if names else not dry_run:
-            found = [migration.migrate(opened, one.topic) for one in found]
-    rows = [{"topic": one.topic, "renamed": ", ".join(map(" to ".join, one.renamed.items())) or "nothing"} for one in found]
-    print_rows(rows, output, ("topic", "renamed"), data=list(map(asdict, found)))
-    if times := ", ".join(f"{path!r} of {one.topic}" for one in found for path in one.times):
+            migrations = [migration.migrate(opened, result.topic) for result in migrations]
+    rows = [
+        {"topic": result.topic, "renamed": ", ".join(map(" to ".join, result.renamed.items())) or "nothing"}
+        for result in migrations
+    ]
+    print_rows(rows, output, ("topic", "renamed"), data=list(map(asdict, migrations)))
+    if times := ", ".join(f"{path!r} of {result.topic}" for result in migrations for path in result.times):
         raise click.ClickException(
             f"Spark cannot read a table with the type time, and Iceberg cannot change that type in existing files: {times}. "
             "For Spark, write the topic to another --namespace, where times of day are strings"

@@ -33,10 +33,14 @@ class LocalConsole:
         Raises LocalClusterError if it does not start.
         """
         self.stop()
-        secured, url = SecuredLocal(self._processes.directory), f"http://{HOST}:{port}/"
+        secured = SecuredLocal(self._processes.directory)
+        url = f"http://{HOST}:{port}/"
         lines = secured.client_properties.read_text().splitlines() if secured.exists else []
-        known = [f"bootstrap.servers={self._processes.bootstrap_servers}", *(one for one in lines[1:] if "password" not in one)]
-        write_atomic(self._properties, "".join(f"{line}\n" for line in known))
+        properties = [
+            f"bootstrap.servers={self._processes.bootstrap_servers}",
+            *(line for line in lines[1:] if "password" not in line),
+        ]
+        write_atomic(self._properties, "".join(f"{line}\n" for line in properties))
         self._log.unlink(missing_ok=True)
         child = spawn([*COMMAND, *self._words, f"--port={port}"], self._log, environment(), die_with_parent=die_with_parent)
         deadline = time.monotonic() + START_TIMEOUT_S
@@ -55,6 +59,7 @@ class LocalConsole:
     def stop(self) -> None:
         """Stop the console process, if one runs: with SIGTERM, and then with SIGKILL."""
         for number in (signal.SIGTERM, signal.SIGKILL):
-            if (pid := find_process(self._words)) is not None:
+            pid = find_process(self._words)
+            if pid is not None:
                 send_signal(pid, number)
                 wait_gone(pid, KILL_TIMEOUT_S)

@@ -110,7 +110,8 @@ class LazyGroup(Group):
         return sorted([*super().list_commands(ctx), *COMMANDS])
 
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
-        if (name := self.main_spelling(ctx, cmd_name)) not in COMMANDS:
+        name = self.main_spelling(ctx, cmd_name)
+        if name not in COMMANDS:
             return super().get_command(ctx, name)
         module, _ = COMMANDS[name]
         command = getattr(importlib.import_module(module), name.replace("-", "_"))

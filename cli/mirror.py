@@ -104,15 +104,15 @@ def create(
     A topic that exists in the destination is compared with the source's. If it has offsets that the source lacks, these are
     shown, and --truncate is required.
     """
-    other = _source(source, source_config)
+    source_admin = _source(source, source_config)
     spec = MirrorSpec(**selection, throttle_bytes_per_s=throttle, sync_interval_ms=round(sync_s * 1000) if sync_s else None)
-    plan = plan_mirror(admin, other, name, spec, TERMINAL)
+    plan = plan_mirror(admin, source_admin, name, spec, TERMINAL)
     _print_plan(plan, output)
     if dry_run:
         return
     if plan.deletes and truncate:
         confirm("Delete these records in this cluster?", yes=yes, also_scripts=True)
-    started = control.create(admin, other, plan, truncate=truncate)
+    started = control.create(admin, source_admin, plan, truncate=truncate)
     for problem in (*started.problems, *started.differences):
         notify(f"warning: {problem}")
     notify(f"mirror {name} copies from {started.source}")
@@ -134,16 +134,31 @@ def list_mirrors(bootstrap_servers: Servers, output: str) -> None:
 @output_option
 def status(name: str | None, admin: Admin, output: str) -> None:
     """Show the partitions of mirror NAME; without NAME, list the mirrors. Example: quorumlog mirror describe move"""
-    found = [status_of(admin, one) for one in mirror_names(admin)] if name is None else [read_status(admin, name)]
+    statuses = (
+        [status_of(admin, mirror_name) for mirror_name in mirror_names(admin)] if name is None else [read_status(admin, name)]
+    )
     if output != "table":
-        print_data(output, plain(found if name is None else found[0]))
+        print_data(output, plain(statuses if name is None else statuses[0]))
         return
-    print_rows([_row(one) for one in found], output, ("name", "state", "source", "topics", "lag_records", "lag_seconds"))
-    if name is not None and found[0].partitions:
-        rows = [{key: None if value == -1 else value for key, value in _row(one).items()} for one in found[0].partitions]
+    print_rows(
+        [_row(mirror_status) for mirror_status in statuses],
+        output,
+        ("name", "state", "source", "topics", "lag_records", "lag_seconds"),
+    )
+    if name is not None and statuses[0].partitions:
+        rows = [
+            {key: None if value == -1 else value for key, value in _row(partition).items()}
+            for partition in statuses[0].partitions
+        ]
         say("")
         print_rows(rows, output, PARTITION_COLUMNS)
-    say(*(f"{one.name}: {line}" for one in found for line in (*one.stops(), *one.troubles(), *one.differences)))
+    say(
+        *(
+            f"{mirror_status.name}: {line}"
+            for mirror_status in statuses
+            for line in (*mirror_status.stops(), *mirror_status.troubles(), *mirror_status.differences)
+        )
+    )
 
 
 @mirror.command()
@@ -188,10 +203,10 @@ def alter(
     if throttle and no_throttle:
         raise click.UsageError("give --throttle or --no-throttle, not both")
     wanted = control.Alteration(**selection, throttle_bytes_per_s=0 if no_throttle else throttle)
-    other = _source(source, source_config) if source or source_config else None
-    if other is None and wanted == control.Alteration():
+    source_admin = _source(source, source_config) if source or source_config else None
+    if source_admin is None and wanted == control.Alteration():
         raise click.UsageError("give an option that says what to change")
-    control.alter(admin, name, wanted, other)
+    control.alter(admin, name, wanted, source_admin)
     _print_result(name, "changed", output)
 
 
@@ -227,13 +242,13 @@ def verify(name: str, topics: Sequence[str], stalled_s: float, admin: Admin, out
 
     The nodes read all records of the source again. Its clients can keep running. Example: quorumlog mirror verify move
     """
-    found = verifying.verify(admin, name, topics, stalled_s=stalled_s, observer=TERMINAL)
-    offsets = counted(sum(one.offset - one.start_offset for one in found.partitions), "offset")
-    lag = f"; {found.lag_records} more are not copied yet" if found.lag_records else ""
-    verdict = _listed(DIFFERS, found.differences) or [f"mirror {name} agrees with its source"]
-    print_result(output, plain(found), f"compared {offsets} in {counted(len(found.partitions), 'partition')}{lag}", *verdict)
-    if found.differences:
-        raise click.ClickException(f"mirror {name} has {counted(len(found.differences), 'difference')}")
+    result = verifying.verify(admin, name, topics, stalled_s=stalled_s, observer=TERMINAL)
+    offsets = counted(sum(partition.offset - partition.start_offset for partition in result.partitions), "offset")
+    lag = f"; {result.lag_records} more are not copied yet" if result.lag_records else ""
+    verdict = _listed(DIFFERS, result.differences) or [f"mirror {name} agrees with its source"]
+    print_result(output, plain(result), f"compared {offsets} in {counted(len(result.partitions), 'partition')}{lag}", *verdict)
+    if result.differences:
+        raise click.ClickException(f"mirror {name} has {counted(len(result.differences), 'difference')}")
 
 
 @mirror.command()
@@ -251,9 +266,10 @@ def promote(
 
     Stop the producers and consumers of the source first. Open transactions are aborted. Example: quorumlog mirror promote move
     """
-    found, subject = read_status(admin, name, topics), f"mirror {name}" + (f" of {some_of(topics)}" if topics else "")
+    mirror_status = read_status(admin, name, topics)
+    subject = f"mirror {name}" + (f" of {some_of(topics)}" if topics else "")
     if not dry_run:
-        for line in _listed(DIFFERS, found.differences) if will_ask(yes=yes) else ():
+        for line in _listed(DIFFERS, mirror_status.differences) if will_ask(yes=yes) else ():
             notify(line)
         confirm(f"Promote {subject}? It cannot copy again afterwards.", yes=yes)
         ended = ending.promote(admin, name, topics=topics, verifies=not no_verify, stalled_s=stalled_s, observer=TERMINAL)
@@ -263,9 +279,9 @@ def promote(
     reasons = ending.preview_promotion(admin, name, topics, verifies=not no_verify, stalled_s=stalled_s, observer=TERMINAL)
     print_result(
         output,
-        {"name": name, "waits_for": reasons, "differences": found.differences},
+        {"name": name, "waits_for": reasons, "differences": mirror_status.differences},
         *_listed("a promotion would wait:", reasons) or ["no record is missing at present"],
-        *_listed(DIFFERS, found.differences),
+        *_listed(DIFFERS, mirror_status.differences),
     )
 
 
@@ -305,22 +321,25 @@ def delete(name: str, dry_run: bool, yes: bool, admin: Admin, output: str) -> No
         _print_result(name, "deleted", output)
 
 
-def _source(given: str | None, config: str | None) -> Admin:
+def _source(source_addresses: str | None, config: str | None) -> Admin:
     """Return a client for the source cluster, from the addresses of --source and the file of --source-config.
 
     The environment and the profile are not used, because their credentials belong to the destination.
     """
-    properties = (read_file(Path(config)) if config else {}) | ({ADDRESSES: given} if given else {})
+    properties = (read_file(Path(config)) if config else {}) | ({ADDRESSES: source_addresses} if source_addresses else {})
     if ADDRESSES not in properties:
         raise click.UsageError(f"give --source, or {ADDRESSES} in --source-config")
     return admin_of(servers_of(properties))
 
 
-def _row(one: Status | Copy) -> dict[str, Any]:
+def _row(item: Status | Copy) -> dict[str, Any]:
     """Return the status of a mirror, or of one of its partitions, as a table row."""
-    row = {**plain(one), "lag_seconds": round(max(0, one.lag_ms or 0) / 1000, 1)}
-    if isinstance(one, Status):
-        row |= {"topics": len(one.topics), "state": f"{one.state}, with errors" if one.stops() or one.troubles() else one.state}
+    row = {**plain(item), "lag_seconds": round(max(0, item.lag_ms or 0) / 1000, 1)}
+    if isinstance(item, Status):
+        row |= {
+            "topics": len(item.topics),
+            "state": f"{item.state}, with errors" if item.stops() or item.troubles() else item.state,
+        }
     return row
 
 
@@ -329,7 +348,11 @@ def _print_plan(plan: Plan, output: str) -> None:
         print_data(output, {"name": plan.name, "topics": plain(plan.topics), "omissions": plan.omissions})
         return
     print_rows(plain(plan.topics), output, ("topic", "partitions", "offsets", "action"))
-    losses = [f"{one.partition}: offsets {one.start} to {one.end - 1} ({one.cause})" for t in plan.topics for one in t.losses]
+    losses = [
+        f"{loss.partition}: offsets {loss.start} to {loss.end - 1} ({loss.cause})"
+        for topic in plan.topics
+        for loss in topic.losses
+    ]
     say(*_listed("only this cluster has these offsets, and the mirror deletes them:", losses))
     say(*(f"{topic} is deleted here, and copied again" for topic in plan.replaced))
     if not plan.topics:
@@ -338,19 +361,21 @@ def _print_plan(plan: Plan, output: str) -> None:
         notify(line)
 
 
-def _print_ending(found: ending.Ending, output: str) -> None:
-    print_result(output, plain(found), *_ending_lines(found))
+def _print_ending(result: ending.Ending, output: str) -> None:
+    print_result(output, plain(result), *_ending_lines(result))
 
 
-def _ending_lines(found: ending.Ending) -> list[str]:
+def _ending_lines(result: ending.Ending) -> list[str]:
     """Return the lines that describe a promotion or failover: what may be missing, differs, is aborted or is paused."""
-    still_open = [f"{one.place}: {one.open_transactions}" for one in found.partitions if one.open_transactions]
+    still_open = [
+        f"{partition.place}: {partition.open_transactions}" for partition in result.partitions if partition.open_transactions
+    ]
     return [
-        *_listed("this may be missing:", found.may_be_missing),
-        *_listed(DIFFERS, found.differences),
+        *_listed("this may be missing:", result.may_be_missing),
+        *_listed(DIFFERS, result.differences),
         *_listed("open transactions are aborted:", still_open),
-        *_listed("these transactions may be here only in part:", list(transactions.described(found.doubtful_transactions))),
-        *_listed("these subscriptions are paused until `quorumlog subscriptions resume`:", found.paused_subscriptions),
+        *_listed("these transactions may be here only in part:", list(transactions.described(result.doubtful_transactions))),
+        *_listed("these subscriptions are paused until `quorumlog subscriptions resume`:", result.paused_subscriptions),
     ]
 
 

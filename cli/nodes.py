@@ -51,15 +51,20 @@ def list_nodes(admin: Admin, output: str) -> None:
     \b
     quorumlog nodes list
     """
-    now, rows = time.time(), []
-    found, services = read_state(admin).summary.nodes, admin.nodes.services()
-    facts = admin.nodes.facts_of_each(node.id for node in found if node.state in ("up", "fenced"))
-    for node in found:
-        service, own = services.get(node.id, Service()), facts.get(node.id, Facts())
-        word = "decommissioning" if service.word == "decommissioned" and node.replicas else service.word
-        place = {"service": word, "host": service.host, "rack": service.rack}
-        rows.append(plain(node) | place | {"version": own.version, "certificate_days_left": own.days_left(now)})
-        for warning in own.warnings(node.id, now):
+    now = time.time()
+    rows = []
+    summaries = read_state(admin).summary.nodes
+    services = admin.nodes.services()
+    facts = admin.nodes.facts_of_each(node.id for node in summaries if node.state in ("up", "fenced"))
+    for node in summaries:
+        service = services.get(node.id, Service())
+        node_facts = facts.get(node.id, Facts())
+        service_state = "decommissioning" if service.word == "decommissioned" and node.replicas else service.word
+        service_fields = {"service": service_state, "host": service.host, "rack": service.rack}
+        rows.append(
+            plain(node) | service_fields | {"version": node_facts.version, "certificate_days_left": node_facts.days_left(now)}
+        )
+        for warning in node_facts.warnings(node.id, now):
             notify(f"warning: {warning}")
     print_rows(rows, output, columns=[name for name in COLUMNS if name not in OPTIONAL or any(row[name] for row in rows)])
 
@@ -120,7 +125,7 @@ def decommission(node_id: int, dry_run: bool, speed: int | None, wait: bool, yes
         quorumlog nodes delete 4
     """
     state = read_state(admin)
-    held = state.node(node_id).replicas
+    replica_count = state.node(node_id).replicas
     shrinking = evacuation.shrinking_topics(admin, state, node_id)
     if dry_run or shrinking or will_ask(yes=yes):
         admin.nodes.decommission(node_id, validate_only=True)
@@ -129,18 +134,18 @@ def decommission(node_id: int, dry_run: bool, speed: int | None, wait: bool, yes
     if leaderless := evacuation.without_leader(state, node_id):
         notify(f"warning: {leaderless}")
     if dry_run:
-        click.echo(f"{counted(held, 'replica')} would move from node {node_id} to others")
+        click.echo(f"{counted(replica_count, 'replica')} would move from node {node_id} to others")
         return
-    confirm(f"Move {counted(held, 'replica')} from node {node_id} to others?", yes=yes)
+    confirm(f"Move {counted(replica_count, 'replica')} from node {node_id} to others?", yes=yes)
     topics = evacuation.decommission(admin, state, node_id, speed)
     if not wait:
         click.echo(
-            f"{counted(held, 'replica moves', 'replicas move')} from node {node_id} to others; "
+            f"{counted(replica_count, 'replica moves', 'replicas move')} from node {node_id} to others; "
             "quorumlog nodes list shows how many are left"
         )
         return
     read = partial(evacuation.read_evacuation, admin, node_id)
-    evacuation.wait_until_empty(read, node_id, held, TERMINAL, is_patient=has_own_timeout())
+    evacuation.wait_until_empty(read, node_id, replica_count, TERMINAL, is_patient=has_own_timeout())
     if topics:
         admin.moves.throttle(topics, None)
     click.echo(f"node {node_id} has no replicas. Stop it, then: quorumlog nodes delete {node_id}")

@@ -29,11 +29,11 @@ Command = TypeVar("Command", bound=Callable[..., Any])
 
 def addresses(text: str) -> str:
     """Validate a comma-separated list of HOST:PORT from the command line, and return it without spaces."""
-    found = [address.strip() for address in text.split(",")]
-    for address in found:
+    parts = [address.strip() for address in text.split(",")]
+    for address in parts:
         if split_address(address) is None:
             raise click.BadParameter(f"{address!r} is not HOST:PORT, such as 127.0.0.1:19092")
-    return ",".join(found)
+    return ",".join(parts)
 
 
 def bootstrap_option(command: Command) -> Command:
@@ -112,10 +112,10 @@ def _on_source(context: click.Context, option: click.Parameter, name: str | None
     assert option.name is not None
     is_option = context.get_parameter_source(option.name) is ParameterSource.COMMANDLINE
     source = PropertySource(name, is_option=is_option, is_profile=option.name == "profile")
-    other: PropertySource | None = context.meta.get(SOURCE)
-    if other is not None and other.is_option and is_option:
+    earlier: PropertySource | None = context.meta.get(SOURCE)
+    if earlier is not None and earlier.is_option and is_option:
         raise click.UsageError("give --command-config or --profile, not both")
-    if other is None or is_option:
+    if earlier is None or is_option:
         context.meta[SOURCE] = source
 
 
@@ -146,7 +146,8 @@ def _on_addresses(has_login: bool, context: click.Context, _option: click.Parame
         if origin is ParameterSource.COMMANDLINE:
             raise click.UsageError("give --bootstrap-server or -X bootstrap.servers, not both")
         addresses(overrides["bootstrap.servers"])
-    are_given, source = origin is not ParameterSource.DEFAULT, context.meta.get(SOURCE)
+    are_given = origin is not ParameterSource.DEFAULT
+    source = context.meta.get(SOURCE)
     servers = choose(text, are_given=are_given, source=source, overrides=overrides, has_login=has_login)
     return replace(servers, tuning=tuple(tuning.items()))
 
@@ -261,8 +262,8 @@ def resolved(admin: Admin, target: Target, *, yes: bool = False) -> Target:
     topic, numbers = _as_partition(target[0])
     if target[1] or not numbers:
         return target
-    known = admin.topics.all()
-    if topic not in known or target[0] in known:
+    existing = admin.topics.all()
+    if topic not in existing or target[0] in existing:
         return target
     if not will_ask(yes=yes):
         raise click.ClickException(f"there is no topic {target[0]!r}; for that partition of {topic}, write {topic}:{numbers[0]}")
@@ -285,7 +286,7 @@ def place(text: str) -> tuple[int, int]:
 
 def together(*options: Callable[[Any], Any]) -> Callable[[Command], Command]:
     """Combine several click options into one decorator. The help lists them in the given order."""
-    return lambda command: functools.reduce(lambda made, option: option(made), reversed(options), command)
+    return lambda command: functools.reduce(lambda decorated, option: option(decorated), reversed(options), command)
 
 
 node_argument = click.argument("node_id", type=click.IntRange(min=0), metavar="ID")

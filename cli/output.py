@@ -67,8 +67,8 @@ def _print_again(command: Callable[[], None]) -> None:
 
     screen = Screen() if sys.stdout.isatty() else None
     outer = click.get_current_context(silent=True)
-    own = click.Context(outer.command, outer) if outer else contextlib.nullcontext()  # it closes the client of this run
-    with contextlib.redirect_stdout(screen) if screen else contextlib.nullcontext(), own:
+    round_context = click.Context(outer.command, outer) if outer else contextlib.nullcontext()  # it closes the client of this run
+    with contextlib.redirect_stdout(screen) if screen else contextlib.nullcontext(), round_context:
         try:
             command()
         except click.ClickException as error:

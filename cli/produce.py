@@ -31,10 +31,10 @@ PIPE_WAIT_S = 0.5  # for more lines, before the first ones are sent
 
 def separator(text: str) -> str:
     """Parse the argument of --csv-separator: a single character, or the word `tab`."""
-    found = "\t" if text in ("tab", r"\t") else text
-    if len(found) != 1 or found in '"\r\n':
+    character = "\t" if text in ("tab", r"\t") else text
+    if len(character) != 1 or character in '"\r\n':
         raise click.BadParameter(f"{text!r} is not one character such as ; or tab")
-    return found
+    return character
 
 
 @click.command()
@@ -135,12 +135,12 @@ def produce(
         raise click.UsageError("the standard input is closed; see --file")
     opened = file or (io.BytesIO() if options["value_files"] else sys.stdin.buffer)
     source = Input(opened, getattr(file, "name", "the input"), options["encoding"])
-    how = {name: options[name] for name in ("partition", "rate", "acks", "compression")}
+    send_options = {name: options[name] for name in ("partition", "rate", "acks", "compression")}
     with progress(topic, None if options["value_files"] else source.size, in_bytes=True) as advance:
         outcome = send(
             admin_of(bootstrap_servers),
-            Sending(topic, partitioner=PARTITIONERS.get(options["partitioner"]), **how),
-            _counted(_pieces(source, **options), source, advance),
+            Sending(topic, partitioner=PARTITIONERS.get(options["partitioner"]), **send_options),
+            _with_progress(_pieces(source, **options), source, advance),
             read,
             notify=notify,
             on_stored=partial(_print_receipt, topic, output) if print_offsets else None,
@@ -177,12 +177,12 @@ def _reader(
 
     Raises UsageError for options that exclude each other.
     """
-    keys = sum(one is not None for one in (key_field, key_separator, fixed_key, key_file))
+    key_option_count = sum(option is not None for option in (key_field, key_separator, fixed_key, key_file))
     for is_wrong, problem in (
-        (keys > 1, "--key, --key-separator, --fixed-key and --key-file exclude each other"),
+        (key_option_count > 1, "--key, --key-separator, --fixed-key and --key-file exclude each other"),
         (key_separator == "", "--key-separator must not be empty"),
         (
-            input_format == "json" and (keys or more["tombstones"]),
+            input_format == "json" and (key_option_count or more["tombstones"]),
             "--input json has the key and the value in each line: give it without other options for them",
         ),
         (
@@ -222,7 +222,7 @@ def _pieces(source: Input, *, input_format: str, value_files: tuple[Path, ...], 
     yield from sources.lines_of(source, is_raw=input_format == "raw", keeps_blank=is_blank_a_tombstone)
 
 
-def _counted(pieces: Iterable[sources.Piece], source: Input, advance: Advance) -> Iterator[sources.Piece]:
+def _with_progress(pieces: Iterable[sources.Piece], source: Input, advance: Advance) -> Iterator[sources.Piece]:
     """Yield the pieces unchanged, and advance the progress bar by the bytes read from `source`."""
     shown = 0
     for piece in pieces:
