@@ -72,8 +72,12 @@ def create(name: str, admin: Admin, output: str, **options: Any) -> None:
 
     Example: quorumlog queues create images --job-timeout 2m
     """
-    letters = admin.queues.create(name, **options)
-    print_result(output, {"name": name, "dead_letters": letters}, f"queue {name} is ready; its dead-letter topic is {letters}")
+    dead_letter_topic = admin.queues.create(name, **options)
+    print_result(
+        output,
+        {"name": name, "dead_letters": dead_letter_topic},
+        f"queue {name} is ready; its dead-letter topic is {dead_letter_topic}",
+    )
 
 
 @queues.command("list")
@@ -83,11 +87,13 @@ def create(name: str, admin: Admin, output: str, **options: Any) -> None:
 def list_(bootstrap_servers: Servers, output: str) -> None:
     """List the queues, with their workers and jobs. Example: quorumlog queues list"""
     admin = admin_of(bootstrap_servers)
-    found = plain(admin.queues.all())
-    rows = [one | {"total_accepted": one["accepted"], "total_dead": one["dead"]} for one in found]
-    print_rows(rows, output, ("name", "workers", "waiting", "running", "backing_off", "total_accepted", "total_dead"), data=found)
-    for one in found:
-        _mention_delays(admin, one["name"], output)
+    all_queues = plain(admin.queues.all())
+    rows = [queue | {"total_accepted": queue["accepted"], "total_dead": queue["dead"]} for queue in all_queues]
+    print_rows(
+        rows, output, ("name", "workers", "waiting", "running", "backing_off", "total_accepted", "total_dead"), data=all_queues
+    )
+    for queue in all_queues:
+        _mention_delays(admin, queue["name"], output)
 
 
 @queues.command()
@@ -99,7 +105,7 @@ def describe(name: str, bootstrap_servers: Servers, output: str) -> None:
     """Count the jobs by their state, and list the running ones. Example: quorumlog queues describe images"""
     admin = admin_of(bootstrap_servers)
     queue = admin.queues.describe(name)
-    locks = [f"job {one.partition}:{one.offset} has run for {age(one.age_s)} on member {one.member}" for one in queue.locks]
+    locks = [f"job {lock.partition}:{lock.offset} has run for {age(lock.age_s)} on member {lock.member}" for lock in queue.locks]
     print_result(output, plain(queue), *(f"{title + ':':<13}{text}" for title, text in _lines(queue).items()), *locks)
     _mention_delays(admin, name, output)
 
@@ -118,7 +124,8 @@ def _mention_delays(admin: Admin, name: str, output: str) -> None:
 @output_option
 def delete(name: str, dry_run: bool, yes: bool, admin: Admin, output: str) -> None:
     """Delete a queue with its jobs and its dead-letter topic. Example: quorumlog queues delete images --dry-run"""
-    topics, queue = admin.queues.check_delete(name), admin.queues.describe(name)
+    topics = admin.queues.check_delete(name)
+    queue = admin.queues.describe(name)
     unfinished = None if queue.waiting is None else queue.waiting + queue.running + queue.backing_off
     jobs = "its unfinished jobs" if unfinished is None else counted(unfinished, "unfinished job")
     result = {"name": name, "topics": topics, "unfinished": unfinished}
@@ -166,9 +173,10 @@ def unlock(
     if bool(places) == bool(member):
         raise click.UsageError("give either --record or --member")
     admin.groups.describe(name)
-    locks, unlisted = _of_member(admin, name, topic, member) if member else (_at(admin, name, topic, places), 0)
+    locks, unlisted = _locks_of_member(admin, name, topic, member) if member else (_at(admin, name, topic, places), 0)
     jobs = [{**partition._asdict(), "offset": offset} for partition, offsets in locks.items() for offset in offsets]
-    verb, what = "reject" if reject else "unlock", f"{counted(len(jobs), 'job')} of {name}"
+    verb = "reject" if reject else "unlock"
+    what = f"{counted(len(jobs), 'job')} of {name}"
     if may(f"{verb} {what}", dry_run=dry_run, yes=yes, output=output):
         for partition, offsets in locks.items():
             admin.shares.unlock(name, partition, offsets, reject=reject)
@@ -180,24 +188,30 @@ def unlock(
         raise click.ClickException(f"the member may hold more: the nodes did not list {newer}; run this again, or use --record")
 
 
-def _at(admin: Admin, group: str, topic: str | None, places: Sequence[tuple[int, int]]) -> dict[TopicPartition, list[int]]:
+def _at(admin: Admin, group: str, topic: str | None, positions: Sequence[tuple[int, int]]) -> dict[TopicPartition, list[int]]:
     """Group the given (partition, offset) pairs by partition of the one topic that the share group reads or `topic` selects."""
-    topics = sorted({one.topic for one in admin.shares.starts([group])[group] if topic in (None, one.topic)})
+    topics = sorted({partition.topic for partition in admin.shares.starts([group])[group] if topic in (None, partition.topic)})
     if not topics:
         raise click.ClickException(f"{group!r} is no share group that reads {repr(topic) if topic else 'a topic'}")
     if topics[1:]:
         raise click.UsageError(f"group {group!r} reads {', '.join(topics)}; choose one with --topic")
-    partitions = admin.topics.describe(topics[0]).places({number for number, _ in places})
-    return {one: sorted({offset for number, offset in places if number == one.partition}) for one in partitions}
+    partitions = admin.topics.describe(topics[0]).places({number for number, _ in positions})
+    return {
+        partition: sorted({offset for number, offset in positions if number == partition.partition}) for partition in partitions
+    }
 
 
-def _of_member(admin: Admin, group: str, topic: str | None, member: str) -> tuple[dict[TopicPartition, list[int]], int]:
+def _locks_of_member(admin: Admin, group: str, topic: str | None, member: str) -> tuple[dict[TopicPartition, list[int]], int]:
     """Return the offsets that a member has locked, by partition, and the number of locks that the nodes did not list."""
-    parts = [one for one in admin.shares.deliveries(group) if topic in (None, one.topic)]
-    locks = {one.place: held for one in parts if (held := [lock.offset for lock in one.locks if lock.member == member])}
+    partitions = [deliveries for deliveries in admin.shares.deliveries(group) if topic in (None, deliveries.topic)]
+    locks = {
+        deliveries.place: offsets
+        for deliveries in partitions
+        if (offsets := [lock.offset for lock in deliveries.locks if lock.member == member])
+    }
     if not locks:
         raise click.ClickException(f"the nodes list no lock of member {member!r} in group {group!r}")
-    return locks, sum(one.in_flight - len(one.locks) for one in parts)
+    return locks, sum(deliveries.in_flight - len(deliveries.locks) for deliveries in partitions)
 
 
 def _lines(queue: Queue) -> dict[str, str]:

@@ -143,7 +143,7 @@ def _may_change(admin: Admin, before: Sequence[int], after: Sequence[int], *, dr
 
 def _check(admin: Admin, voters: Sequence[int]) -> None:
     """Raise ClickException unless all these nodes keep the metadata log and a majority of them is up."""
-    members = {one.id: one for one in admin.quorum.members()}
+    members = {member.id: member for member in admin.quorum.members()}
     if unfit := [node for node in voters if node not in members or members[node].role == "observer"]:
         raise click.ClickException(f"node {unfit[0]} does not keep the metadata log: it must run with quorum_learner = true")
     up = sum(members[node].state == "up" and members[node].role != "uncounted" for node in voters)
@@ -161,7 +161,8 @@ def _say_voters(admin: Admin) -> None:
     A starting node needs the address of some voter, and a voter with an empty disk must know all of them.
     """
     members = admin.quorum.members()
-    voters, addresses = voters_of(members), {one.id: one.address for one in members if one.address is not None}
+    voters = voters_of(members)
+    addresses = {member.id: member.address for member in members if member.address is not None}
     say(f"the voters are {ids_text(voters)}; {present_tolerance(members)}")
     if len(voters) % 2 and set(voters) <= addresses.keys():
         setting = ",".join(f"{voter}@{addresses[voter]}" for voter in voters)

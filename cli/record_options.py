@@ -59,7 +59,7 @@ def match_options(command: Function) -> Function:
 
     @functools.wraps(command)
     def with_filter(**others: Any) -> None:
-        accepts = filters.all_of([one for name, *_ in MATCHES for one in others.pop(f"match_{name}")])
+        accepts = filters.all_of([predicate for name, *_ in MATCHES for predicate in others.pop(f"match_{name}")])
         command(accepts=accepts, **others)
 
     decorated: Function = with_filter

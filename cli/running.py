@@ -24,7 +24,8 @@ class Report:
     """A status reporter for a long-running command. It prints changes on stderr at once, and progress every few seconds."""
 
     def __init__(self) -> None:
-        self._state, self._problem = "", ""
+        self._state = ""
+        self._problem = ""
         self._done = 0  # the count at the last progress line
         self._reported_at = time.monotonic()
 
@@ -43,7 +44,8 @@ class Report:
         if elapsed_s >= REPORT_S and done > self._done:
             line = f"{doing}, {(done - self._done) / elapsed_s:.0f} per second"
             click.echo(f"{line}; {remark}" if remark else line, err=True)
-            self._done, self._reported_at = done, time.monotonic()
+            self._done = done
+            self._reported_at = time.monotonic()
 
 
 def until_end_option(name: str, text: str) -> Callable[[Command], Command]:
@@ -64,9 +66,10 @@ def serve_metrics(address: str | None, serve: Callable[[str, int], Callable[[Pro
 
 def metrics_address(address: str) -> tuple[str, int]:
     """Parse the HOST:PORT of --metrics into host and port. Raises UsageError if it is invalid."""
-    if (found := split_address(address)) is None:
+    host_and_port = split_address(address)
+    if host_and_port is None:
         raise click.UsageError(f"--metrics: {address!r} is not HOST:PORT, such as 127.0.0.1:9465")
-    return found
+    return host_and_port
 
 
 @contextlib.contextmanager

@@ -47,7 +47,7 @@ def list_strays(data_dir: Path, output: str) -> None:
     """
     from quorumlog.node.storage.strays import find_strays  # late: it imports the log
 
-    rows = [asdict(one) for one in find_strays(data_dir)]
+    rows = [asdict(log) for log in find_strays(data_dir)]
     if output == "table" and not rows:
         click.echo(f"no stray logs in {data_dir}")
         return
@@ -84,15 +84,18 @@ def restore(directories: Sequence[Path], target: str, partitions: int | None, bo
     from quorumlog.admin.records import targets
 
     logs = _opened(directories)
-    least = max(log.partition for log in logs) + 1
-    if partitions is not None and partitions < least:
-        raise click.UsageError(f"--partitions is {partitions}, and partition {least - 1} has a log: allowed are {least} or more")
+    partitions_min = max(log.partition for log in logs) + 1
+    if partitions is not None and partitions < partitions_min:
+        raise click.UsageError(
+            f"--partitions is {partitions}, and partition {partitions_min - 1} has a log: allowed are {partitions_min} or more"
+        )
     admin = admin_of(bootstrap_servers)
     if admin.topics.find(target) is not None:
         raise click.ClickException(f"topic {target!r} exists; give --to the name of a new one")
-    replicas, largest = min(REPLICAS, len(admin.metadata(()).brokers)), max(log.largest for log in logs)
+    replicas = min(REPLICAS, len(admin.metadata(()).brokers))
+    largest = max(log.largest for log in logs)
     planned = targets.plan_topic(
-        admin, target, partitions=partitions or least, replicas=replicas, settings=FOREVER, largest=largest
+        admin, target, partitions=partitions or partitions_min, replicas=replicas, settings=FOREVER, largest=largest
     )
     with (
         targets.created(admin, planned, notify),
@@ -101,7 +104,7 @@ def restore(directories: Sequence[Path], target: str, partitions: int | None, bo
     ):
         for log in logs:
             for records in filter(None, log.batches()):
-                rows = [(one.offset, one.timestamp, one.key, one.value, one.headers) for one in records]
+                rows = [(record.offset, record.timestamp, record.key, record.value, record.headers) for record in records]
                 writing.write(Block(log.partition, *zip(*rows, strict=True)))
                 advance(len(records))
     click.echo(f"{counted(sum(log.count for log in logs), 'record')} restored to {target}")

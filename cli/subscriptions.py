@@ -276,7 +276,8 @@ def _secret_in(file: Path | None, option: str = "--secret-file") -> str | None:
     """Read a secret from a file, or return None without a file. Raises BadParameter for `option` if the file is empty."""
     if file is None:
         return None
-    if not (secret := read_text(file).strip()):
+    secret = read_text(file).strip()
+    if not secret:
         raise click.BadParameter(f"{file} is empty", param_hint=option)
     return secret
 

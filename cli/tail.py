@@ -60,6 +60,6 @@ def tail(
             show(message)
         if follow:
             with ClusterWatch(bootstrap_servers, notify) as watch:
-                for message in reader.follow({place: Span(log.end, ENDLESS) for place, log in logs.items()}):
+                for message in reader.follow({partition: Span(log.end, ENDLESS) for partition, log in logs.items()}):
                     watch.on_record()
                     show(message)

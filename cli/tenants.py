@@ -96,8 +96,8 @@ def list_tenants(admin: Admin, output: str) -> None:
     \b
     quorumlog tenants list
     """
-    found = admin.tenants.all()
-    rows = [_row(tenant) if output == "table" else asdict(tenant) for tenant in found]
+    all_tenants = admin.tenants.all()
+    rows = [_row(tenant) if output == "table" else asdict(tenant) for tenant in all_tenants]
     print_rows(rows, output, columns=("tenant", "prefix", "users", "topics", "partitions", "stored"))
 
 

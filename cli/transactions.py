@@ -74,16 +74,19 @@ def describe(transactional_id: str, admin: Admin, output: str) -> None:
     \b
     quorumlog transactions describe billing-1
     """
-    found = admin.transactions.describe(transactional_id)
+    transaction = admin.transactions.describe(transactional_id)
     row = {
         "transactional_id": transactional_id,
-        "state": found.state,
-        "producer_id": found.producer_id,
-        "producer_epoch": found.producer_epoch,
-        "coordinator": found.coordinator,
-        "timeout_s": found.timeout_ms / 1000,
-        "began_s_ago": seconds_since(found.began_ms),
-        "partitions": [str(one) if output == "table" else f"{one.topic}:{one.partition}" for one in found.partitions],
+        "state": transaction.state,
+        "producer_id": transaction.producer_id,
+        "producer_epoch": transaction.producer_epoch,
+        "coordinator": transaction.coordinator,
+        "timeout_s": transaction.timeout_ms / 1000,
+        "began_s_ago": seconds_since(transaction.began_ms),
+        "partitions": [
+            str(partition) if output == "table" else f"{partition.topic}:{partition.partition}"
+            for partition in transaction.partitions
+        ],
     }
     print_row(row, output, columns=list(row))
 
@@ -113,7 +116,7 @@ def find_hanging(targets: Sequence[Target], max_timeout_ms: int, admin: Admin, o
     quorumlog transactions find-hanging
     """
     hanging = admin.transactions.hanging(_places(admin, targets), max_timeout_ms + PATIENCE_MS if max_timeout_ms else 0)
-    print_rows([_row(one) for one in hanging], output, columns=HANGING_COLUMNS)
+    print_rows([_row(producer) for producer in hanging], output, columns=HANGING_COLUMNS)
 
 
 @transactions.command()
@@ -132,11 +135,11 @@ def abort(target: Target, start_offset: int, dry_run: bool, yes: bool, admin: Ad
     \b
     quorumlog transactions abort orders-3 --start-offset 10250
     """
-    place = one_partition(target)
-    perform = partial(admin.transactions.abort, place, start_offset)
-    action = f"abort the transaction that starts at offset {start_offset} of {place}"
+    partition = one_partition(target)
+    perform = partial(admin.transactions.abort, partition, start_offset)
+    action = f"abort the transaction that starts at offset {start_offset} of {partition}"
     if may(action, dry_run=dry_run, yes=yes, check=partial(perform, validate_only=True)):
-        say(f"aborted the transaction of producer {perform().producer_id} on {place}")
+        say(f"aborted the transaction of producer {perform().producer_id} on {partition}")
 
 
 def beside(opened: Iterable[Row], listed: Iterable[Row], *, only_known: bool) -> list[Row]:
@@ -157,17 +160,17 @@ def beside(opened: Iterable[Row], listed: Iterable[Row], *, only_known: bool) ->
 def _places(admin: Admin, targets: Sequence[Target]) -> list[TopicPartition]:
     """Return the partitions that the targets name, or all partitions of the cluster if there are no targets."""
     if not targets:
-        return [place for topic in admin.topics.all().values() for place in topic.places()]
-    targets = [resolved(admin, one) for one in targets]
-    return [place for name, numbers in targets for place in admin.topics.describe(name).places(numbers)]
+        return [partition for topic in admin.topics.all().values() for partition in topic.places()]
+    targets = [resolved(admin, target) for target in targets]
+    return [partition for name, numbers in targets for partition in admin.topics.describe(name).places(numbers)]
 
 
-def _row(one: Producer) -> Row:
+def _row(producer: Producer) -> Row:
     return {
-        **one.place._asdict(),
-        "producer_id": one.producer_id,
-        "producer_epoch": one.producer_epoch,
-        "coordinator_epoch": one.coordinator_epoch,
-        "start_offset": one.start_offset,
-        "idle_s": seconds_since(one.last_ms),
+        **producer.place._asdict(),
+        "producer_id": producer.producer_id,
+        "producer_epoch": producer.producer_epoch,
+        "coordinator_epoch": producer.coordinator_epoch,
+        "start_offset": producer.start_offset,
+        "idle_s": seconds_since(producer.last_ms),
     }
