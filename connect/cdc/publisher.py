@@ -90,7 +90,7 @@ class Publisher:
         self._is_stopping = is_stopping
         self.position_topic = position_topic(config.name)
         self._refusal: Exception | None = None  # from a delivery report: why a topic has refused a record
-        self._known: set[str] = set()
+        self._known: set[str] = set()  # topics that are known to exist
         self._uncompacted: set[str] = set()  # of the topics that exist: only these accept an event without a key
         self._is_forgotten = False  # `start` has found the empty position that `forget` writes
         self._is_open = False  # a transaction has begun

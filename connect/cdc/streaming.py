@@ -23,7 +23,7 @@ class Streaming:
 
     def __init__(self, position: Position, is_up_to: Order, send: Send, *, tombstones: bool, truncates: bool) -> None:
         self.position = position  # after the last complete transaction that was sent
-        self.changes = 0  # processed in this run, including skipped and ignored ones
+        self.changes = 0  # handled in this run, including those that caused no event
         self.commit_us: int | None = None  # when the last transaction was committed
         self.is_in_transaction = False
         self.needs_copy = False  # a table is new, or has other rows than its log says: this run must end

@@ -63,7 +63,7 @@ class Verifier:
         self._on_progress = on_progress
         self._settings = settings_for(admin.servers, CLIENT_ID)
         self._format, self._decode = _codec(config)
-        self._done = 0
+        self._done = 0  # rows and events read so far
 
     def verify(self, patterns: Sequence[str] = ()) -> Iterator[Result]:
         """Compare each captured table with its topic, and yield the results. `patterns` limits this to the matching tables."""
