@@ -117,10 +117,10 @@ def _number(data: bytes, position: int) -> tuple[int, int]:
         value &= 0x7F
         shift = 7
         while True:
-            more = data[position]
+            byte = data[position]
             position += 1
-            value |= (more & 0x7F) << shift
-            if more < 0x80:
+            value |= (byte & 0x7F) << shift
+            if byte < 0x80:
                 break
             shift += 7
             if shift > 63:
@@ -210,7 +210,8 @@ def _blocks(read_item: Read, *, has_keys: bool, is_empty: bool) -> Read:
             if count == 0:
                 return position
             if count < 0:
-                count, position = -count, _long(data, position, effort)
+                count = -count
+                position = _long(data, position, effort)
             if is_empty and not has_keys:
                 effort.pass_over(count)
                 continue

@@ -17,27 +17,37 @@ JAVA_DOUBLE = re.compile(
 
 def check_new(schema: Type) -> None:
     """Check the names, the defaults and the depth of the properties in a new schema. Raises ValueError."""
-    seen, left, defaults = set[int](), [schema], _Defaults()
-    while left:
-        found = left.pop()
-        if id(found) in seen:
+    seen = set[int]()
+    pending = [schema]
+    defaults = _Defaults()
+    while pending:
+        current = pending.pop()
+        if id(current) in seen:
             continue
-        seen.add(id(found))
-        check_depth(list(found.properties.values()), VALUE_DEPTH_MAX + 1)
-        if found.name is not None and not all(map(_is_name, filter(None, found.name.namespace.split(".")))):
-            raise AvroError(f"{found.name.namespace[:100]!r} is no namespace: names with dots between them")
-        for name in (*([found.name.simple] if found.name else ()), *found.symbols, *(field.name for field in found.fields)):
+        seen.add(id(current))
+        check_depth(list(current.properties.values()), VALUE_DEPTH_MAX + 1)
+        if current.name is not None and not all(map(_is_name, filter(None, current.name.namespace.split(".")))):
+            raise AvroError(f"{current.name.namespace[:100]!r} is no namespace: names with dots between them")
+        for name in (
+            *([current.name.simple] if current.name else ()),
+            *current.symbols,
+            *(field.name for field in current.fields),
+        ):
             if not _is_name(name):
                 raise AvroError(f'"{name[:100]}" is no name: letters, digits and underscores, and no digit first')
-        for field in found.fields:
+        for field in current.fields:
             _check_field(field, defaults)
-            left.append(field.type)
-        left.extend(found.inner)
+            pending.append(field.type)
+        pending.extend(current.inner)
 
 
 def _is_name(name: str) -> bool:
     """Return whether the text is a valid name: letters and digits of any script, and underscores, with no digit first."""
-    return bool(name) and not name[0].isdecimal() and all(one.isalpha() or one.isdecimal() or one == "_" for one in name)
+    return (
+        bool(name)
+        and not name[0].isdecimal()
+        and all(character.isalpha() or character.isdecimal() or character == "_" for character in name)
+    )
 
 
 def _check_field(field: Field, defaults: "_Defaults") -> None:
@@ -61,16 +71,16 @@ class _Defaults:
     """
 
     def __init__(self) -> None:
-        self._known: dict[tuple[int, int], bool] = {}
+        self._results: dict[tuple[int, int], bool] = {}
         self._effort = Effort(STEPS_MAX)
 
     def is_valid(self, schema: Type, value: Any) -> bool:
         key = id(schema), id(value)
         self._effort.spend(1)
-        if key not in self._known:
+        if key not in self._results:
             self._effort.spend(len(schema.fields))
-            self._known[key] = self._fits(schema, value)
-        return self._known[key]
+            self._results[key] = self._fits(schema, value)
+        return self._results[key]
 
     def _fits(self, schema: Type, value: Any) -> bool:
         """Return whether the JSON value can be a default of this type. For a union, any branch will do (Avro 1.12)."""

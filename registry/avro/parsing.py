@@ -27,9 +27,10 @@ def parse(text: str, referenced: Iterable[str] = ()) -> tuple[Type, frozenset[st
 
     `referenced` are the texts of the schemas whose named types it may use, in order.
     """
-    names, sources = Names(), dict[str, Any]()
-    for other in referenced:
-        _Parser(names, sources).parse(other)
+    names = Names()
+    sources = dict[str, Any]()
+    for referenced_text in referenced:
+        _Parser(names, sources).parse(referenced_text)
     elsewhere = frozenset(names)
     return _Parser(names, sources).parse(text), elsewhere
 
@@ -44,7 +45,7 @@ def loads(text: str) -> Any:
 
 def without_comments(text: str) -> str:
     """Replace the comments in a JSON text with spaces, so that lines and columns stay the same."""
-    return COMMENT.sub(lambda found: found[0] if found[1] or found[2] is not None else re.sub(r".", " ", found[0]), text)
+    return COMMENT.sub(lambda match: match[0] if match[1] or match[2] is not None else re.sub(r".", " ", match[0]), text)
 
 
 class _Parser:
@@ -86,9 +87,9 @@ class _Parser:
         if text in PRIMITIVES:
             return Type(text)
         self._count(len(namespace))
-        found = self._names.get(_name(text, namespace).full) or self._names.get(text)
-        if found is not None:
-            return found
+        defined = self._names.get(_name(text, namespace).full) or self._names.get(text)
+        if defined is not None:
+            return defined
         if self._later is None:  # a type can be used before its definition
             self._later = dict(reversed(list(_definitions(self._data, ""))))
         later = self._later.get(_name(text, namespace).full) or self._later.get(text)
@@ -134,37 +135,41 @@ class _Parser:
         self._count(len(name.namespace) * (1 + len(_texts(data, "aliases"))))
         if name.full in self._names:  # some programs repeat a definition instead of its name
             first = self._sources[name.full]
-            if data is not first and len({json.dumps(_undocumented(one), sort_keys=True) for one in (data, first)}) > 1:
+            if (
+                data is not first
+                and len({json.dumps(_undocumented(definition), sort_keys=True) for definition in (data, first)}) > 1
+            ):
                 raise AvroError(f"{name.full} is defined twice")
             return self._names[name.full]
         aliases = tuple(_name(alias, name.namespace) for alias in _texts(data, "aliases"))
-        made = Type(kind, name, _doc(data), aliases, properties=properties)
-        self._names[name.full], self._sources[name.full] = made, data  # before its fields, which may use it
-        if made.is_record:
-            made.fields = self._fields(data, name)
+        defined = Type(kind, name, _doc(data), aliases, properties=properties)
+        self._names[name.full], self._sources[name.full] = defined, data  # before its fields, which may use it
+        if defined.is_record:
+            defined.fields = self._fields(data, name)
         elif kind == "enum":
             default = properties.pop("default", None)
-            made.symbols, made.default = _symbols(data, name), default if isinstance(default, str) else None
-            if made.default is not None and made.default not in made.symbols:
-                raise AvroError(f"the default {_shown(made.default)} of the enum {name.full} is none of its symbols")
+            defined.symbols = _symbols(data, name)
+            defined.default = default if isinstance(default, str) else None
+            if defined.default is not None and defined.default not in defined.symbols:
+                raise AvroError(f"the default {_shown(defined.default)} of the enum {name.full} is none of its symbols")
         else:
             size = data.get("size")
             if not isinstance(size, int) or isinstance(size, bool) or size < 0:
                 raise AvroError(f"the fixed {name.full} has no valid size: {_shown(size)}")
-            made.size = size
-        return made
+            defined.size = size
+        return defined
 
     def _fields(self, data: Mapping[str, Any], record: Name) -> tuple[Field, ...]:
         fields = data.get("fields")
         if not isinstance(fields, list):
             raise AvroError(f"the record {record.full} has no fields")
-        made = [self._field(field, record) for field in fields]
+        parsed_fields = [self._field(field, record) for field in fields]
         seen = set[str]()
-        for field in made:
+        for field in parsed_fields:
             if field.name in seen:
                 raise AvroError(f"the record {record.full} has two fields {field.name}")
             seen.add(field.name)
-        return tuple(made)
+        return tuple(parsed_fields)
 
     def _field(self, data: Any, record: Name) -> Field:
         if not isinstance(data, dict):
@@ -201,8 +206,8 @@ def _definitions(data: Any, namespace: str) -> Iterator[tuple[str, tuple[Any, st
 
 
 def _namespace(data: Mapping[str, Any], outer: str) -> str:
-    own = data.get("namespace")
-    return own if isinstance(own, str) else outer
+    declared = data.get("namespace")
+    return declared if isinstance(declared, str) else outer
 
 
 def _name(text: str, namespace: str) -> Name:
@@ -238,7 +243,7 @@ def _texts(data: Mapping[str, Any], key: str) -> list[str]:
 def _undocumented(value: Any) -> Any:
     """Return a copy of a JSON value without the keys `doc`, at any depth."""
     if isinstance(value, dict):
-        return {key: _undocumented(held) for key, held in value.items() if key != "doc"}
+        return {key: _undocumented(member) for key, member in value.items() if key != "doc"}
     return [_undocumented(item) for item in value] if isinstance(value, list) else value
 
 

@@ -67,7 +67,7 @@ class _Resolution:
     """One comparison of two Avro schemas, with its work limit and its cached results."""
 
     def __init__(self) -> None:
-        self._known: dict[tuple[int, int], list[Incompatibility]] = {}
+        self._results: dict[tuple[int, int], list[Incompatibility]] = {}
         self._branches: dict[Type, _Branches] = {}
         self._effort = Effort(STEPS_MAX)
 
@@ -79,11 +79,13 @@ class _Resolution:
         """
         pair = id(reader), id(writer)
         self._effort.spend(1)
-        if pair not in self._known:
-            self._effort.spend(sum(len(one.fields) + len(one.symbols) + len(one.aliases) for one in (reader, writer)) // 2)
-            self._known[pair] = []
-            self._known[pair] = list(islice(self._differences(reader, writer, place), REASONS_MAX))
-        return self._known[pair]
+        if pair not in self._results:
+            self._effort.spend(
+                sum(len(schema.fields) + len(schema.symbols) + len(schema.aliases) for schema in (reader, writer)) // 2
+            )
+            self._results[pair] = []
+            self._results[pair] = list(islice(self._differences(reader, writer, place), REASONS_MAX))
+        return self._results[pair]
 
     def _differences(self, reader: Type, writer: Type, place: FieldPath) -> Iterator[Incompatibility]:
         """Yield the incompatibilities of two types, resolving unions and promotions."""
@@ -97,7 +99,7 @@ class _Resolution:
                 self._effort.spend(sum(len(branch.aliases) for branch in reader.inner))
                 self._branches[reader] = _Branches(reader)
             if all(self.compare(branch, writer, place) for branch in self._branches[reader].candidates(writer)):
-                yield _lacking(writer, place)
+                yield _missing_branch(writer, place)
         elif writer.kind not in PROMOTIONS.get(reader.kind, ()):
             detail = f"reader type: {_kind(reader).upper()} not compatible with writer type: {_kind(writer).upper()}"
             yield _incompatible(
@@ -115,12 +117,12 @@ class _Resolution:
             case "union":
                 for index, branch in enumerate(writer.inner):
                     if self.compare(reader, branch, ()):
-                        yield _lacking(branch, (*place, str(index)))
+                        yield _missing_branch(branch, (*place, str(index)))
             case "record":
                 yield from _name_mismatch(reader, writer, place)
-                written = {field.name: field for field in writer.fields}
+                writer_fields = {field.name: field for field in writer.fields}
                 for index, field in enumerate(reader.fields):
-                    yield from self._field(field, written, (*place, "fields", str(index)))
+                    yield from self._field(field, writer_fields, (*place, "fields", str(index)))
             case "enum":
                 yield from _name_mismatch(reader, writer, place)
                 yield from _missing_symbols(reader, writer, place)
@@ -133,17 +135,17 @@ class _Resolution:
                         "{reader} schema does not match with the {writer} schema", detail,
                     )  # fmt: skip
 
-    def _field(self, field: Field, written: Mapping[str, Field], place: FieldPath) -> Iterator[Incompatibility]:
+    def _field(self, field: Field, writer_fields: Mapping[str, Field], place: FieldPath) -> Iterator[Incompatibility]:
         """Yield the reasons why a field of the reader cannot be filled from the writer's fields or from its default."""
         self._effort.spend(len(field.aliases))
-        found = [written[name] for name in dict.fromkeys((field.name, *field.aliases)) if name in written]
-        if len(found) > 1:  # Avro's library refuses to compare them
+        matches = [writer_fields[name] for name in dict.fromkeys((field.name, *field.aliases)) if name in writer_fields]
+        if len(matches) > 1:  # Avro's library refuses to compare them
             yield _incompatible(
                 "READER_FIELD_AMBIGUOUS", place, "The field '{detail}' at path '{place}' in the {reader} schema has several "
                 "names in the {writer} schema", field.name,
             )  # fmt: skip
-        elif found:
-            yield from self.compare(field.type, found[0].type, (*place, "type"))
+        elif matches:
+            yield from self.compare(field.type, matches[0].type, (*place, "type"))
         elif field.default is None:
             yield _incompatible(
                 "READER_FIELD_MISSING_DEFAULT_VALUE", place, "The field '{detail}' at path '{place}' in the {reader} schema has "
@@ -166,8 +168,8 @@ def _name_mismatch(reader: Type, writer: Type, place: FieldPath) -> Iterator[Inc
 
 def _missing_symbols(reader: Type, writer: Type, place: FieldPath) -> Iterator[Incompatibility]:
     """Yield an incompatibility if the reader's enum lacks symbols of the writer and has no default."""
-    known = frozenset(reader.symbols)
-    missing = [symbol for symbol in writer.symbols if symbol not in known]
+    reader_symbols = frozenset(reader.symbols)
+    missing = [symbol for symbol in writer.symbols if symbol not in reader_symbols]
     if missing and reader.default is None:
         yield _incompatible(
             "MISSING_ENUM_SYMBOLS", (*place, "symbols"), "The {reader} schema is missing enum symbols '{detail}' at path "
@@ -175,7 +177,7 @@ def _missing_symbols(reader: Type, writer: Type, place: FieldPath) -> Iterator[I
         )  # fmt: skip
 
 
-def _lacking(writer: Type, place: FieldPath) -> Incompatibility:
+def _missing_branch(writer: Type, place: FieldPath) -> Incompatibility:
     """Return the incompatibility for a writer's type that no branch of the reader's union can read."""
     return _incompatible(
         "MISSING_UNION_BRANCH", place, "The {reader} schema is missing a type inside a union field at path '{place}' in the "

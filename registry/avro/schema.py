@@ -18,7 +18,7 @@ class AvroSchema:
 
     def __init__(self, text: str, referenced: Iterable[Named]) -> None:
         """Parse the text, which may use the named types of the referenced schemas. Raises AvroError."""
-        self._source = text, [other for _, other in referenced]
+        self._source = text, [referenced_text for _, referenced_text in referenced]
         self._type, self._elsewhere = parse(*self._source)
 
     @staticmethod
@@ -33,8 +33,9 @@ class AvroSchema:
     @cached_property
     def normal(self) -> str:
         """The normalized text. It is parsed and written once more, because Confluent's registry stores it that way."""
-        text, others = normal(self._type, self._elsewhere), self._source[1]
-        return written(parse(text, others)[0], self._elsewhere)
+        text = normal(self._type, self._elsewhere)
+        referenced = self._source[1]
+        return written(parse(text, referenced)[0], self._elsewhere)
 
     @cached_property
     def meaning(self) -> str:

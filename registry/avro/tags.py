@@ -8,14 +8,14 @@ from .types import AvroError, Field, Type
 
 def tagged_places(schema: Type) -> list[Tagged]:
     """Return the records and fields of the schema that have tags, each with its tags."""
-    found = []
+    tagged = []
     for record in _records(schema):
         if tags := tags_of(record.properties):
-            found.append(Tagged(TagTarget(record.full_name, RECORD), tuple(tags)))
+            tagged.append(Tagged(TagTarget(record.full_name, RECORD), tuple(tags)))
         for field in record.fields:
             if tags := tags_of(field.properties):
-                found.append(Tagged(TagTarget(f"{record.full_name}.{field.name}", FIELD), tuple(tags)))
-    return found
+                tagged.append(Tagged(TagTarget(f"{record.full_name}.{field.name}", FIELD), tuple(tags)))
+    return tagged
 
 
 def change_tags(schema: Type, elsewhere: frozenset[str], added: Tags, removed: Tags) -> None:
@@ -23,21 +23,24 @@ def change_tags(schema: Type, elsewhere: frozenset[str], added: Tags, removed: T
 
     Types named in `elsewhere` belong to other schemas, and are not changed. Raises AvroError for a path that does not exist.
     """
-    for place in dict.fromkeys((*added, *removed)):
-        found = next((_at(record, place) for record in _records(schema, elsewhere) if _at(record, place) is not None), None)
-        if found is None:
-            raise AvroError(f"No matching path '{place.path}' found in the schema")
-        properties = {name: value for name, value in found.properties.items() if name != TAGS}
-        tags = changed(tags_of(found.properties), place, added, removed)
-        found.properties = properties | ({TAGS: tags} if tags else {})
+    for target in dict.fromkeys((*added, *removed)):
+        element = next(
+            (_at(record, target) for record in _records(schema, elsewhere) if _at(record, target) is not None),
+            None,
+        )
+        if element is None:
+            raise AvroError(f"No matching path '{target.path}' found in the schema")
+        properties = {name: value for name, value in element.properties.items() if name != TAGS}
+        tags = changed(tags_of(element.properties), target, added, removed)
+        element.properties = properties | ({TAGS: tags} if tags else {})
 
 
-def _at(record: Type, place: TagTarget) -> Type | Field | None:
+def _at(record: Type, target: TagTarget) -> Type | Field | None:
     """Return the record, or its field, if the tag target names it; otherwise None.
 
     A path without a namespace matches a record of any namespace.
     """
-    path, _, name = place.path.rpartition(".") if place.kind == FIELD else (place.path, "", "")
+    path, _, name = target.path.rpartition(".") if target.kind == FIELD else (target.path, "", "")
     if record.name is None or path not in (record.name.full, record.name.simple):
         return None
     return next((field for field in record.fields if field.name == name), None) if name else record
@@ -45,12 +48,13 @@ def _at(record: Type, place: TagTarget) -> Type | Field | None:
 
 def _records(schema: Type, elsewhere: frozenset[str] = frozenset()) -> Iterator[Type]:
     """Yield each record of the schema once, the outer ones first. Types named in `elsewhere` are skipped."""
-    seen, left = set[int](), [schema]
-    while left:
-        found = left.pop()
-        if id(found) in seen or found.full_name in elsewhere:
+    seen = set[int]()
+    pending = [schema]
+    while pending:
+        current = pending.pop()
+        if id(current) in seen or current.full_name in elsewhere:
             continue
-        seen.add(id(found))
-        if found.is_record:
-            yield found
-        left.extend(reversed([*(field.type for field in found.fields), *found.inner]))
+        seen.add(id(current))
+        if current.is_record:
+            yield current
+        pending.extend(reversed([*(field.type for field in current.fields), *current.inner]))

@@ -34,7 +34,7 @@ def normal(schema: Type, elsewhere: Iterable[str] = (), *, is_exact: bool = True
 def _text(value: Any) -> str:
     """Serialize a value as compact JSON, with infinity and NaN as Avro's Java library reads them."""
     text = json.dumps(value, separators=(",", ":"), ensure_ascii=False)
-    return WORD.sub(lambda found: WORDS.get(found[0], found[0]), text) if any(word in text for word in WORDS) else text
+    return WORD.sub(lambda match: WORDS.get(match[0], match[0]), text) if any(word in text for word in WORDS) else text
 
 
 def _full_name(name: Name, namespace: str, defined: set[str]) -> str:
@@ -64,43 +64,44 @@ class _Writer:
 
     def _definition(self, schema: Type, outer: str) -> dict[str, Any]:
         assert schema.name is not None, schema.kind
-        own = schema.name.namespace
-        made: dict[str, Any] = {"type": schema.kind, "name": schema.name.simple}
-        if own != outer:
-            made["namespace"] = own
+        namespace = schema.name.namespace
+        definition: dict[str, Any] = {"type": schema.kind, "name": schema.name.simple}
+        if namespace != outer:
+            definition["namespace"] = namespace
         if schema.doc is not None:
-            made["doc"] = schema.doc
+            definition["doc"] = schema.doc
         if schema.is_record:
-            made["fields"] = [self._field(field, own) for field in schema.fields]
+            definition["fields"] = [self._field(field, namespace) for field in schema.fields]
         elif schema.kind == "enum":
-            made["symbols"] = list(schema.symbols)
+            definition["symbols"] = list(schema.symbols)
             if schema.default is not None:
-                made["default"] = schema.default
+                definition["default"] = schema.default
         else:
-            made["size"] = schema.size
-        made |= schema.properties
+            definition["size"] = schema.size
+        definition |= schema.properties
         if schema.aliases:
-            made["aliases"] = [alias.simple if alias.namespace == own else alias.full for alias in schema.aliases]
-        return made
+            definition["aliases"] = [alias.simple if alias.namespace == namespace else alias.full for alias in schema.aliases]
+        return definition
 
     def _field(self, field: Field, namespace: str) -> dict[str, Any]:
-        made: dict[str, Any] = {"name": field.name, "type": self.type(field.type, namespace)}
+        definition: dict[str, Any] = {"name": field.name, "type": self.type(field.type, namespace)}
         if field.doc is not None:
-            made["doc"] = field.doc
+            definition["doc"] = field.doc
         if field.default is not None:
-            made["default"] = field.default.value
+            definition["default"] = field.default.value
         if field.order != "ascending":
-            made["order"] = field.order
+            definition["order"] = field.order
         if field.aliases:
-            made["aliases"] = list(field.aliases)
-        return made | dict(field.properties)
+            definition["aliases"] = list(field.aliases)
+        return definition | dict(field.properties)
 
 
 class _NormalWriter:
     """The converter of types into the JSON values of the normalized text. It defines each named type once."""
 
     def __init__(self, defined: set[str], *, is_exact: bool) -> None:
-        self._defined, self._is_exact = defined, is_exact
+        self._defined = defined
+        self._is_exact = is_exact
 
     def type(self, schema: Type, namespace: str) -> Any:
         if schema.kind == "union":
@@ -117,32 +118,32 @@ class _NormalWriter:
 
     def _definition(self, schema: Type, outer: str) -> dict[str, Any]:
         assert schema.name is not None, schema.kind
-        made: dict[str, Any] = {"name": schema.full_name, "type": "record" if schema.is_record else schema.kind}
+        definition: dict[str, Any] = {"name": schema.full_name, "type": "record" if schema.is_record else schema.kind}
         if outer and not schema.name.namespace and self._is_exact:
-            made["namespace"] = ""
+            definition["namespace"] = ""
         if schema.is_record:
-            made["fields"] = [self._field(field, schema.name.namespace) for field in schema.fields]
+            definition["fields"] = [self._field(field, schema.name.namespace) for field in schema.fields]
         elif schema.kind == "enum":
-            made["symbols"] = list(schema.symbols)
+            definition["symbols"] = list(schema.symbols)
         else:
-            made["size"] = schema.size
+            definition["size"] = schema.size
         if schema.doc:
-            made["doc"] = schema.doc
+            definition["doc"] = schema.doc
         if schema.aliases:
-            made["aliases"] = sorted(alias.full for alias in schema.aliases)
+            definition["aliases"] = sorted(alias.full for alias in schema.aliases)
         if schema.default is not None:
-            made["default"] = schema.default
-        return made | _ordered(schema.properties)
+            definition["default"] = schema.default
+        return definition | _ordered(schema.properties)
 
     def _field(self, field: Field, namespace: str) -> dict[str, Any]:
-        made = {"name": field.name, "type": self.type(field.type, namespace), "order": field.order}
+        definition = {"name": field.name, "type": self.type(field.type, namespace), "order": field.order}
         if field.doc is not None:
-            made["doc"] = field.doc
+            definition["doc"] = field.doc
         if field.aliases:
-            made["aliases"] = sorted(field.aliases)
+            definition["aliases"] = sorted(field.aliases)
         if field.default is not None:
-            made["default"] = _sorted(field.default.value)
-        return made | _ordered(field.properties)
+            definition["default"] = _sorted(field.default.value)
+        return definition | _ordered(field.properties)
 
 
 def _ordered(properties: Mapping[str, Any]) -> dict[str, Any]:

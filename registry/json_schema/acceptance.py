@@ -95,35 +95,42 @@ class _Comparison:
         if reader.accepts_nothing:
             return [different("TYPE_CHANGED", place, "it accepts nothing")]
         if pair in self._refused:
-            old, found = self._refused[pair]
-            self._effort.spend(len(found))
-            return [replace(one, place=place.rstrip("/") + one.place.removeprefix(old.rstrip("/"))) for one in found]
-        count = len(self._accepted)
+            cached_place, reasons = self._refused[pair]
+            self._effort.spend(len(reasons))
+            return [
+                replace(reason, place=place.rstrip("/") + reason.place.removeprefix(cached_place.rstrip("/")))
+                for reason in reasons
+            ]
+        accepted_count = len(self._accepted)
         self._accepted[pair] = None
-        found = self._unmet(reader, writer, place)[:REASONS_MAX]
-        if found:
-            self._refused[pair] = place, found
-            while len(self._accepted) > count:
+        reasons = self._unmet(reader, writer, place)[:REASONS_MAX]
+        if reasons:
+            self._refused[pair] = place, reasons
+            while len(self._accepted) > accepted_count:
                 self._accepted.popitem()
-        return found
+        return reasons
 
     def _unmet(self, reader: Shape, writer: Shape, place: str) -> list[Incompatibility]:
         """Return the reasons for each demand of the reader that follows from no demand of the writer.
 
         The reasons are those from the writer's most similar demand.
         """
-        found, given = list[Incompatibility](), self._demands_of(writer, is_reader=False)
+        unmet = list[Incompatibility]()
+        writer_demands = self._demands_of(writer, is_reader=False)
         for index, demand in enumerate(self._demands_of(reader, is_reader=True)):
-            first = list[Incompatibility]()
-            self._effort.spend(len(given))
-            for _, other in sorted(enumerate(given), key=lambda one: (one[1].kind != demand.kind, abs(one[0] - index))):
+            first_reasons = list[Incompatibility]()
+            self._effort.spend(len(writer_demands))
+            for _, given in sorted(
+                enumerate(writer_demands), key=lambda numbered: (numbered[1].kind != demand.kind, abs(numbered[0] - index))
+            ):
                 self._effort.spend(UNITS_A_STEP)
-                if not (reasons := self._missing(demand, other, writer, place)):
+                reasons = self._missing(demand, given, writer, place)
+                if not reasons:
                     break
-                first = first or reasons
+                first_reasons = first_reasons or reasons
             else:
-                found += first
-        return found
+                unmet += first_reasons
+        return unmet
 
     def _missing(self, demand: Demand, given: Demand, writer: Shape, place: str) -> list[Incompatibility]:
         """Return why the reader's `demand` does not follow from the writer's demand `given`; empty if it does."""
@@ -157,17 +164,19 @@ class _Comparison:
         Each branch of the writer needs a branch of the reader that accepts it. For `oneOf`, no second branch may accept any of
         its documents.
         """
-        accepted, shift = demand.shape.all(demand.kind), 0
-        olds = given.shape.all(given.kind) if given.kind else [given.shape]
-        places: dict[tuple[int, Shape], int] = {}
-        for number, old in enumerate(olds):
-            if (index := self._accepting(accepted, old, number + shift, place)) is not None:
-                places[number, old], shift = index, index - number
-            elif len(parts := by_type(direct(old))) > 1 and None not in (
-                found := [self._accepting(accepted, one, 0, place) for one in parts]
+        reader_branches = demand.shape.all(demand.kind)
+        shift = 0
+        writer_branches = given.shape.all(given.kind) if given.kind else [given.shape]
+        accepted_by: dict[tuple[int, Shape], int] = {}
+        for number, writer_branch in enumerate(writer_branches):
+            index = self._accepting(reader_branches, writer_branch, number + shift, place)
+            if index is not None:
+                accepted_by[number, writer_branch], shift = index, index - number
+            elif len(parts := by_type(direct(writer_branch))) > 1 and None not in (
+                indexes := [self._accepting(reader_branches, part, 0, place) for part in parts]
             ):
-                places |= {(number, one): index or 0 for one, index in zip(parts, found, strict=True)}
-            elif self.compare(demand.shape, old, place) if given.kind else True:
+                accepted_by |= {(number, part): index or 0 for part, index in zip(parts, indexes, strict=True)}
+            elif self.compare(demand.shape, writer_branch, place) if given.kind else True:
                 if given.kind:
                     return [different("SUM_TYPE_NARROWED", place, "not every branch is accepted")]
                 return [different("COMBINED_TYPE_SUBSCHEMAS_CHANGED", place, "no branch accepts it")]
@@ -176,34 +185,42 @@ class _Comparison:
         # A branch that accepts no more than one of the writer's `oneOf` has no documents of the writer's other branches.
         twins = {
             index: number
-            for (number, _), index in places.items()
-            if given.kind == "oneOf" and not self.compare(olds[number], accepted[index], place)
+            for (number, _), index in accepted_by.items()
+            if given.kind == "oneOf" and not self.compare(writer_branches[number], reader_branches[index], place)
         }
-        context = [one.shape for one in self._demands_of(writer, is_reader=False) if not one.kind]
+        context = [writer_demand.shape for writer_demand in self._demands_of(writer, is_reader=False) if not writer_demand.kind]
         context += [Shape({"type": frozenset({"object"})})] if needs_object(given.shape) else []
-        others = [index for index in range(len(accepted)) if index not in twins]
-        for (number, old), own in places.items():
-            for index in others if twins.get(own, number) == number and len(places) == len(olds) else range(len(accepted)):
-                if index != own and twins.get(index, number) == number and not self._apart(*context, old, accepted[index]):
-                    detail = f"documents can fit both of the branches {min(own, index)} and {max(own, index)}"
+        without_twin = [index for index in range(len(reader_branches)) if index not in twins]
+        for (number, writer_branch), own_index in accepted_by.items():
+            for index in (
+                without_twin
+                if twins.get(own_index, number) == number and len(accepted_by) == len(writer_branches)
+                else range(len(reader_branches))
+            ):
+                if (
+                    index != own_index
+                    and twins.get(index, number) == number
+                    and not self._apart(*context, writer_branch, reader_branches[index])
+                ):
+                    detail = f"documents can fit both of the branches {min(own_index, index)} and {max(own_index, index)}"
                     return [different("ONE_OF_BRANCHES_OVERLAP", below(place, "oneOf"), detail)]
         return []
 
-    def _accepting(self, branches: list[Shape], old: Shape, guess: int, place: str) -> int | None:
+    def _accepting(self, branches: list[Shape], writer_branch: Shape, guess: int, place: str) -> int | None:
         """Return the index of a branch that accepts the writer's branch, or None.
 
         Equal branches are tried first, starting at `guess`, because equality is much faster to check.
         """
-        if 0 <= guess < len(branches) and self._equality.holds(branches[guess], old):
+        if 0 <= guess < len(branches) and self._equality.holds(branches[guess], writer_branch):
             return guess
         self._effort.spend(len(branches) // 4)
         order = sorted(range(len(branches)), key=lambda index: abs(index - guess))
         for index in order:
             self._effort.spend(UNITS_A_STEP // 2)
-            if self._equality.holds(branches[index], old):
+            if self._equality.holds(branches[index], writer_branch):
                 return index
         for index in order:
-            if not self.compare(branches[index], old, place):
+            if not self.compare(branches[index], writer_branch, place):
                 return index
         return None
 
@@ -214,18 +231,18 @@ class _Comparison:
         """
         is_same = given.kind == "if" and self._equality.holds(reader.one("if"), given.shape.one("if"))
         for key in ("then", "else"):
-            found = self.compare(reader.one(key), given.shape.one(key), below(place, key)) if is_same else None
-            if found == [] or not self.compare(reader.one(key), writer, place):
+            reasons = self.compare(reader.one(key), given.shape.one(key), below(place, key)) if is_same else None
+            if reasons == [] or not self.compare(reader.one(key), writer, place):
                 continue
             if not (
                 self._apart(writer, reader.one("if")) if key == "then" else not self.compare(reader.one("if"), writer, place)
             ):
-                return found or [different("TYPE_CHANGED", below(place, "if"), "it has another condition")]
+                return reasons or [different("TYPE_CHANGED", below(place, "if"), "it has another condition")]
         return []
 
     def _keywords(self, reader: Shape, writer: Shape, place: str) -> Iterator[Incompatibility]:
         """Yield the incompatibilities in types, values, properties and items: all keywords that do not combine schemas."""
-        self._effort.spend(len(writer.values.get("enum", ())) + sum(len(one.named("properties")) for one in (reader, writer)))
+        self._effort.spend(len(writer.values.get("enum", ())) + sum(len(shape.named("properties")) for shape in (reader, writer)))
         if changed := list(type_changes(reader, writer, place)):
             yield from changed
             return
@@ -233,9 +250,9 @@ class _Comparison:
         yield from value_changes(reader, writer, types, place)
         if "object" in types:
             patterns = len(reader.named("patternProperties")) + len(writer.named("patternProperties"))
-            self._effort.spend(patterns * (patterns + 3 * sum(len(one.named("properties")) for one in (reader, writer))))
-            found = object_changes(self.compare, reader, writer, place, is_lenient=self._is_lenient)
-            yield from (one for one in found if not (self._is_lenient and one.kind in TOLERATED))
+            self._effort.spend(patterns * (patterns + 3 * sum(len(shape.named("properties")) for shape in (reader, writer))))
+            reasons = object_changes(self.compare, reader, writer, place, is_lenient=self._is_lenient)
+            yield from (reason for reason in reasons if not (self._is_lenient and reason.kind in TOLERATED))
         if "array" in types:
             yield from array_changes(self.compare, reader, writer, place)
 
@@ -251,12 +268,12 @@ class _Comparison:
         if (shape, is_reader) not in self._demands:
             parts = conjuncts(shape)
             self._effort.spend(5 * len(parts))
-            found = [demand for part in parts for demand in _demands(part, is_reader=is_reader)]
-            is_plain = any(not one.kind for one in found) or (bool(found) and is_reader)
-            found += [] if is_plain else [Demand("", Shape())]
-            if not is_reader and len(plain := [one.shape for one in found if not one.kind]) > 1:
-                found.append(Demand("", self._together(plain)))
-            self._demands[shape, is_reader] = found
+            demands = [demand for part in parts for demand in _demands(part, is_reader=is_reader)]
+            is_plain = any(not demand.kind for demand in demands) or (bool(demands) and is_reader)
+            demands += [] if is_plain else [Demand("", Shape())]
+            if not is_reader and len(plain := [demand.shape for demand in demands if not demand.kind]) > 1:
+                demands.append(Demand("", self._together(plain)))
+            self._demands[shape, is_reader] = demands
         return self._demands[shape, is_reader]
 
     def _together(self, parts: list[Shape]) -> Shape:
@@ -270,17 +287,19 @@ class _Comparison:
         properties = {}
         for name in dict.fromkeys(name for part in parts for name in part.named("properties")):
             self._effort.spend(len(parts))
-            found = dict.fromkeys(direct(one) for part in parts for one in certain_schemas(part, name) if not one.accepts_all)
-            properties[name] = self._joined.setdefault(frozenset(found), Shape({}, {"allOf": dict(enumerate(found))}))
+            schemas = dict.fromkeys(
+                direct(schema) for part in parts for schema in certain_schemas(part, name) if not schema.accepts_all
+            )
+            properties[name] = self._joined.setdefault(frozenset(schemas), Shape({}, {"allOf": dict(enumerate(schemas))}))
         return Shape(values, base.inner | {"properties": properties})
 
 
 def _demands(shape: Shape, *, is_reader: bool) -> Iterator[Demand]:
     """Yield the demands of the shape itself, without those of its `allOf`."""
     inner = evaluated(shape, is_reader=is_reader)
-    own = Shape(shape.values, {key: held for key, held in inner.items() if key not in COMBINING})
-    if not own.accepts_all:
-        yield Demand("", own)
+    plain = Shape(shape.values, {key: schemas for key, schemas in inner.items() if key not in COMBINING})
+    if not plain.accepts_all:
+        yield Demand("", plain)
     for kind, keys in APART.items():
         if kind in inner:
             yield Demand(kind, Shape({}, {key: inner[key] for key in keys if key in inner}))

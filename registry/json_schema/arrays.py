@@ -11,14 +11,16 @@ from .values import count_changes
 
 def array_changes(compare: Compare, reader: Shape, writer: Shape, place: str) -> Iterator[Incompatibility]:
     """Yield the reasons why the reader rejects some arrays that the writer accepts."""
-    accepted, given = reader.named("prefixItems"), writer.named("prefixItems")
-    other, given_other = reader.one("items"), writer.one("items")
-    for index in range(max(len(accepted), len(given))):
-        yield from compare(accepted.get(index, other), given.get(index, given_other), below(place, "items", index))
-    if accepted:
-        yield from _additional_changes(compare, other, given_other, place)
+    reader_prefix, writer_prefix = reader.named("prefixItems"), writer.named("prefixItems")
+    reader_rest, writer_rest = reader.one("items"), writer.one("items")
+    for index in range(max(len(reader_prefix), len(writer_prefix))):
+        yield from compare(
+            reader_prefix.get(index, reader_rest), writer_prefix.get(index, writer_rest), below(place, "items", index)
+        )
+    if reader_prefix:
+        yield from _additional_changes(compare, reader_rest, writer_rest, place)
     else:
-        yield from compare(other, given_other, below(place, "items"))
+        yield from compare(reader_rest, writer_rest, below(place, "items"))
     if "items" not in writer.inner:
         yield from _additional_changes(compare, reader.one(IDLE_ITEMS), writer.one(IDLE_ITEMS), place)
     if "uniqueItems" in reader.values and "uniqueItems" not in writer.values:
@@ -29,21 +31,21 @@ def array_changes(compare: Compare, reader: Shape, writer: Shape, place: str) ->
 
 def _additional_changes(compare: Compare, reader: Shape, writer: Shape, place: str) -> list[Incompatibility]:
     """Compare the two schemas for the items after those that have schemas of their own."""
-    where = below(place, "additionalItems")
-    found = compare(reader, writer, where)
-    if not found or not (reader.accepts_nothing or writer.accepts_all):
-        return found
+    path = below(place, "additionalItems")
+    reasons = compare(reader, writer, path)
+    if not reasons or not (reader.accepts_nothing or writer.accepts_all):
+        return reasons
     kind = "ADDITIONAL_ITEMS_REMOVED" if reader.accepts_nothing else "ADDITIONAL_ITEMS_NARROWED"
-    return [different(kind, where, "documents can have more items")]
+    return [different(kind, path, "documents can have more items")]
 
 
 def _contains_changes(compare: Compare, reader: Shape, writer: Shape, place: str) -> Iterator[Incompatibility]:
     """Yield the incompatibilities in `contains`, `minContains` and `maxContains`."""
-    where = below(place, "contains")
+    path = below(place, "contains")
     if "contains" not in writer.inner:
-        yield different("CONTAINS_ADDED", where, "it needs a certain item")
+        yield different("CONTAINS_ADDED", path, "it needs a certain item")
         return
-    yield from compare(reader.one("contains"), writer.one("contains"), where)
+    yield from compare(reader.one("contains"), writer.one("contains"), path)
     yield from count_changes("Contains", reader, writer, place, least=1)
-    if "maxContains" in reader.values and compare(writer.one("contains"), reader.one("contains"), where):
-        yield different("MAX_CONTAINS_DECREASED", where, "more items count")
+    if "maxContains" in reader.values and compare(writer.one("contains"), reader.one("contains"), path):
+        yield different("MAX_CONTAINS_DECREASED", path, "more items count")

@@ -36,21 +36,23 @@ class _Compiler:
     """The compiler of one schema and its subschemas into checks."""
 
     def __init__(self, schema: Node) -> None:
-        self._made: dict[int, Check] = {}  # by the schema's identity: it can contain itself
-        self._left: list[tuple[Node, list[Check]]] = []
+        self._checks: dict[int, Check] = {}  # by the schema's identity: it can contain itself
+        self._pending: list[tuple[Node, list[Check]]] = []
         self._is_endless: dict[int, bool] = {}  # by the schema's identity
-        self._is_partial = _has_unchecked([one.value for one in schema.documents.resources.values() if one.value is one.document])
+        self._is_partial = _has_unchecked(
+            [resource.value for resource in schema.documents.resources.values() if resource.value is resource.document]
+        )
 
     def run(self, root: Node) -> Check:
         """Compile the root and all schemas that it uses.
 
         A work list replaces recursion, because a chain of references can be long.
         """
-        found = self.check(root)
-        while self._left:
-            schema, checks = self._left.pop()
-            checks += [one for one in self._parts(schema) if one is not None]
-        return found
+        root_check = self.check(root)
+        while self._pending:
+            schema, checks = self._pending.pop()
+            checks += [check for check in self._parts(schema) if check is not None]
+        return root_check
 
     def check(self, schema: Node) -> Check:
         """Return the check for a schema. The check of a new schema is empty until `run` compiles its keywords."""
@@ -58,18 +60,22 @@ class _Compiler:
             return _anything
         if schema.accepts_nothing:
             return _nothing
-        if id(schema.value) not in self._made:
+        if id(schema.value) not in self._checks:
             checks: list[Check] = []
-            self._made[id(schema.value)] = _all_of(checks)
-            self._left.append((schema, checks))
-        return self._made[id(schema.value)]
+            self._checks[id(schema.value)] = _all_of(checks)
+            self._pending.append((schema, checks))
+        return self._checks[id(schema.value)]
 
     def _parts(self, schema: Node) -> Sequence[Check | None]:
         """Compile one check for each keyword or group of keywords; None for those that the schema lacks."""
         if not isinstance(schema.value, dict):
             return ()
-        is_named = any(draft_of(one, EVERY_DRAFT) != EVERY_DRAFT for one in (schema.resource.value, schema.resource.document))
-        value = {key: held for key, held in schema.value.items() if not is_named or has_keyword(schema.draft, key)}
+        is_named = any(
+            draft_of(document, EVERY_DRAFT) != EVERY_DRAFT for document in (schema.resource.value, schema.resource.document)
+        )
+        value = {
+            key: keyword_value for key, keyword_value in schema.value.items() if not is_named or has_keyword(schema.draft, key)
+        }
         schema = replace(schema, value=value)
         referred = self._referred(schema) if isinstance(value.get("$ref"), str) else None
         if schema.is_only_reference:
@@ -83,9 +89,9 @@ class _Compiler:
             number_check(schema),
             object_check(schema, self.check),
             array_check(schema, self.check),
-            *(self.check(schema.at(one)) for one in _schemas(schema, "allOf")),
-            _any_of([self.check(schema.at(one)) for one in _schemas(schema, "anyOf")]),
-            self._one_of([self.check(schema.at(one)) for one in _schemas(schema, "oneOf")]),
+            *(self.check(schema.at(branch)) for branch in _schemas(schema, "allOf")),
+            _any_of([self.check(schema.at(branch)) for branch in _schemas(schema, "anyOf")]),
+            self._one_of([self.check(schema.at(branch)) for branch in _schemas(schema, "oneOf")]),
             self._none_of(self.check(schema.at(value["not"]))) if "not" in value else None,
             self._condition(schema) if "if" in value else None,
         )
@@ -100,24 +106,25 @@ class _Compiler:
 
     def _is_circular(self, schema: Node | None) -> bool:
         """Return whether the chain of `$ref` that starts at the schema ends in a cycle."""
-        seen, found = set[int](), False
+        seen = set[int]()
+        is_circular = False
         while schema is not None and isinstance(schema.get("$ref"), str):
             if id(schema.value) in seen or id(schema.value) in self._is_endless:
-                found = self._is_endless.get(id(schema.value), True)
+                is_circular = self._is_endless.get(id(schema.value), True)
                 break
             seen.add(id(schema.value))
             schema = schema.follow(schema.get("$ref"))
-        self._is_endless |= dict.fromkeys(seen, found)
-        return found
+        self._is_endless |= dict.fromkeys(seen, is_circular)
+        return is_circular
 
     def _condition(self, schema: Node) -> Check:
         """Compile `if`, `then` and `else` into one check."""
-        condition, then, other = (self.check(schema.at(schema.get(key, True))) for key in ("if", "then", "else"))
+        condition, then, otherwise = (self.check(schema.at(schema.get(key, True))) for key in ("if", "then", "else"))
 
         def check(value: Any, effort: Effort) -> str | None:
-            if self._is_partial and (then(value, effort) is None or other(value, effort) is None):
+            if self._is_partial and (then(value, effort) is None or otherwise(value, effort) is None):
                 return None
-            return (then if condition(value, effort) is None else other)(value, effort)
+            return (then if condition(value, effort) is None else otherwise)(value, effort)
 
         return check
 
@@ -125,7 +132,7 @@ class _Compiler:
         fits_any = _any_of(checks)
 
         def check(value: Any, effort: Effort) -> str | None:
-            count = [one(value, effort) for one in checks].count(None)
+            count = [check_branch(value, effort) for check_branch in checks].count(None)
             if count == 0 and fits_any is not None:
                 return fits_any(value, effort)
             return None if count == 1 or self._is_partial else f" fits {count} schemas of which it may fit only one"
@@ -141,23 +148,25 @@ class _Compiler:
 
 def _has_unchecked(documents: list[Any]) -> bool:
     """Return whether the schema documents contain a keyword or a pattern that this module cannot check."""
-    left = list(documents)
-    while left:
-        value = left.pop()
+    pending = list(documents)
+    while pending:
+        value = pending.pop()
         if isinstance(value, Mapping):
             patterns = [value.get("pattern"), *by_name(value, "patternProperties")]
-            if any(key in value for key in UNCHECKED) or any(isinstance(one, str) and regex_of(one) is None for one in patterns):
+            if any(key in value for key in UNCHECKED) or any(
+                isinstance(pattern, str) and regex_of(pattern) is None for pattern in patterns
+            ):
                 return True
-            left.extend(value.values())
+            pending.extend(value.values())
         elif isinstance(value, list):
-            left.extend(value)
+            pending.extend(value)
     return False
 
 
 def _schemas(schema: Node, key: str) -> list[Any]:
     """Return the list of subschemas under a keyword such as `allOf`; empty if the value is not a list."""
-    found = schema.get(key)
-    return found if isinstance(found, list) else []
+    branches = schema.get(key)
+    return branches if isinstance(branches, list) else []
 
 
 def _anything(_value: Any, _effort: Effort) -> str | None:
@@ -171,9 +180,10 @@ def _nothing(_value: Any, _effort: Effort) -> str | None:
 def _all_of(checks: list[Check]) -> Check:
     def check(value: Any, effort: Effort) -> str | None:
         effort.spend(1)
-        for one in checks:
-            if (found := one(value, effort)) is not None:
-                return found
+        for check_branch in checks:
+            reason = check_branch(value, effort)
+            if reason is not None:
+                return reason
         return None
 
     return check
@@ -181,10 +191,11 @@ def _all_of(checks: list[Check]) -> Check:
 
 def _any_of(checks: list[Check]) -> Check | None:
     def check(value: Any, effort: Effort) -> str | None:
-        found = None
-        for one in checks:
-            if (found := one(value, effort)) is None:
+        reason = None
+        for check_branch in checks:
+            reason = check_branch(value, effort)
+            if reason is None:
                 return None
-        return found if len(checks) == 1 else f" fits none of {len(checks)} schemas; the last one says:{found}"
+        return reason if len(checks) == 1 else f" fits none of {len(checks)} schemas; the last one says:{reason}"
 
     return check if checks else None

@@ -17,24 +17,25 @@ def object_check(schema: Node, compile_: Compile) -> Check | None:
     """Compile the schema's keywords about objects into one check; None if it has none."""
     parts = [_sizes(schema, "Properties"), _required(schema), _names(schema, compile_), _properties(schema, compile_)]
     parts += [_dependent(schema, compile_, key) for key in ("dependentRequired", "dependentSchemas", "dependencies")]
-    return _for(dict, [part for part in parts if part is not None])
+    return _only_for_type(dict, [part for part in parts if part is not None])
 
 
 def array_check(schema: Node, compile_: Compile) -> Check | None:
     """Compile the schema's keywords about arrays into one check; None if it has none."""
     parts = [_sizes(schema, "Items"), _items(schema, compile_), _contained(schema, compile_)]
     parts.append(_unique if schema.get("uniqueItems") is True else None)
-    return _for(list, [part for part in parts if part is not None])
+    return _only_for_type(list, [part for part in parts if part is not None])
 
 
-def _for(kind: type, checks: list[Check]) -> Check | None:
+def _only_for_type(kind: type, checks: list[Check]) -> Check | None:
     """Combine checks so that they apply only to values of the Python type `kind`. Values of other types pass."""
 
     def check(value: Any, effort: Effort) -> str | None:
         if isinstance(value, kind):
-            for one in checks:
-                if (found := one(value, effort)) is not None:
-                    return found
+            for check_part in checks:
+                reason = check_part(value, effort)
+                if reason is not None:
+                    return reason
         return None
 
     return check if checks else None
@@ -82,8 +83,9 @@ def _names(schema: Node, compile_: Compile) -> Check | None:
 
     def check(value: Any, effort: Effort) -> str | None:
         for name in value:
-            if (found := check_name(name, effort)) is not None:
-                return f" has the name {shown(name)}, which{found}"
+            reason = check_name(name, effort)
+            if reason is not None:
+                return f" has the name {shown(name)}, which{reason}"
         return None
 
     return check
@@ -91,25 +93,31 @@ def _names(schema: Node, compile_: Compile) -> Check | None:
 
 def _properties(schema: Node, compile_: Compile) -> Check | None:
     """Compile `properties`, `patternProperties` and `additionalProperties` into one check."""
-    named = {name: compile_(schema.at(one)) for name, one in by_name(schema.value, "properties").items()}
+    named = {name: compile_(schema.at(subschema)) for name, subschema in by_name(schema.value, "properties").items()}
     patterns: list[tuple[re2._Regexp | None, Check]] = [
-        (regex_of(pattern), compile_(schema.at(one))) for pattern, one in by_name(schema.value, "patternProperties").items()
+        (regex_of(pattern), compile_(schema.at(subschema)))
+        for pattern, subschema in by_name(schema.value, "patternProperties").items()
     ]
     knows_others = all(regex is not None for regex, _ in patterns)  # which properties are additional
-    other = compile_(schema.at(schema.value["additionalProperties"])) if "additionalProperties" in schema.value else None
-    if not named and not patterns and other is None:
+    check_additional = (
+        compile_(schema.at(schema.value["additionalProperties"])) if "additionalProperties" in schema.value else None
+    )
+    if not named and not patterns and check_additional is None:
         return None
 
     def check(value: Any, effort: Effort) -> str | None:
-        for name, held in value.items():
+        for name, property_value in value.items():
             checks = [named[name]] if name in named else []
             if patterns:
-                checks += [one for regex, one in patterns if regex is not None and matches(regex, name, effort)]
-            if not checks and other is not None and knows_others:
-                checks = [other]
-            for one in checks:
-                if (found := one(held, effort)) is not None:
-                    return f"/{name[:100]}{found}"
+                checks += [
+                    check_property for regex, check_property in patterns if regex is not None and matches(regex, name, effort)
+                ]
+            if not checks and check_additional is not None and knows_others:
+                checks = [check_additional]
+            for check_matching in checks:
+                reason = check_matching(property_value, effort)
+                if reason is not None:
+                    return f"/{name[:100]}{reason}"
         return None
 
     return check
@@ -118,14 +126,14 @@ def _properties(schema: Node, compile_: Compile) -> Check | None:
 def _dependent(schema: Node, compile_: Compile, key: str) -> Check | None:
     """Compile a dependency keyword: if an object has a certain property, it needs others too, or must fit a schema."""
     checks: dict[str, Check] = {
-        name: _having(one) if isinstance(one, list) else compile_(schema.at(one))
-        for name, one in by_name(schema.value, key).items()
+        name: _having(dependency) if isinstance(dependency, list) else compile_(schema.at(dependency))
+        for name, dependency in by_name(schema.value, key).items()
     }
 
     def check(value: Any, effort: Effort) -> str | None:
-        for name, one in checks.items():
-            if name in value and (found := one(value, effort)) is not None:
-                return f"{found}, which {shown(name)} requires"
+        for name, check_dependency in checks.items():
+            if name in value and (reason := check_dependency(value, effort)) is not None:
+                return f"{reason}, which {shown(name)} requires"
         return None
 
     return check if checks else None
@@ -141,19 +149,20 @@ def _items(schema: Node, compile_: Compile) -> Check | None:
     """
     items = schema.get("items")
     first, rest = (items, "additionalItems") if isinstance(items, list) else (schema.get("prefixItems", []), "items")
-    firsts = [compile_(schema.at(one)) for one in first] if isinstance(first, list) else []
-    other = compile_(schema.at(schema.value[rest])) if rest in schema.value else None
+    prefix_checks = [compile_(schema.at(subschema)) for subschema in first] if isinstance(first, list) else []
+    check_rest = compile_(schema.at(schema.value[rest])) if rest in schema.value else None
 
     def check(value: Any, effort: Effort) -> str | None:
-        for index, held in enumerate(value):
-            one = firsts[index] if index < len(firsts) else other
-            if one is None:
+        for index, item in enumerate(value):
+            check_item = prefix_checks[index] if index < len(prefix_checks) else check_rest
+            if check_item is None:
                 return None
-            if (found := one(held, effort)) is not None:
-                return f"/{index}{found}"
+            reason = check_item(item, effort)
+            if reason is not None:
+                return f"/{index}{reason}"
         return None
 
-    return check if firsts or other is not None else None
+    return check if prefix_checks or check_rest is not None else None
 
 
 def _contained(schema: Node, compile_: Compile) -> Check | None:
@@ -165,7 +174,7 @@ def _contained(schema: Node, compile_: Compile) -> Check | None:
     least = 1 if least is None else least
 
     def check(value: Any, effort: Effort) -> str | None:
-        count = sum(fits(held, effort) is None for held in value)
+        count = sum(fits(item, effort) is None for item in value)
         if count < least or (most is not None and count > most):
             return f" contains {count} items of a kind of which it needs {least} to {'any number' if most is None else most}"
         return None
@@ -174,4 +183,4 @@ def _contained(schema: Node, compile_: Compile) -> Check | None:
 
 
 def _unique(value: Any, effort: Effort) -> str | None:
-    return None if len({identity(held, effort) for held in value}) == len(value) else " contains an item twice"
+    return None if len({identity(item, effort) for item in value}) == len(value) else " contains an item twice"

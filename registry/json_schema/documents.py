@@ -44,30 +44,30 @@ class Documents:
         self.references: list[Node] = []  # the schemas with a `$ref`
         self._by_uri: dict[str, Node] = {}
         self.root = self._add(root, "", draft)
-        self._by_name = {name: self._add(other, name, draft) for name, other in others.items()}
+        self._by_name = {name: self._add(document, name, draft) for name, document in others.items()}
 
     def _add(self, document: Any, name: str, draft: int) -> "Node":
         """Index the resources, anchors and references of a document, and return its root."""
         root = Node(document, self._resource(document, name, draft_of(document, draft), document), self)
-        left = [(document, root.resource)]
-        while left:
-            value, resource = left.pop()
+        pending = [(document, root.resource)]
+        while pending:
+            value, resource = pending.pop()
             if not isinstance(value, dict):
                 continue
             if value is not document and _id_of(value, resource.draft).partition("#")[0]:
                 resource = self._resource(value, resource.uri, draft_of(value, resource.draft), document)
             self._note(Node(value, resource, self))
-            left += [(inner, resource) for inner in _inner(value)]
+            pending += [(inner, resource) for inner in _inner(value)]
         return root
 
     def _resource(self, value: Any, base: str, draft: int, document: Any) -> Resource:
         """Create and index the resource of a schema. Its `$id` is relative to the URI `base`."""
-        own = _id_of(value, draft, is_root=value is document).partition("#")[0]
-        made = Resource(value, _joined(base, own), draft, document, {})
+        own_id = _id_of(value, draft, is_root=value is document).partition("#")[0]
+        resource = Resource(value, _joined(base, own_id), draft, document, {})
         if isinstance(value, dict):
-            self.resources[id(value)] = made
-        self._by_uri.setdefault(made.uri, Node(value, made, self))
-        return made
+            self.resources[id(value)] = resource
+        self._by_uri.setdefault(resource.uri, Node(value, resource, self))
+        return resource
 
     def _note(self, node: "Node") -> None:
         """Record the anchors and the `$ref` of one schema."""
@@ -131,19 +131,20 @@ class Node:
         """
         name, _, fragment = reference.partition("#")
         start = self.documents.find(name, self.resource)
-        found = None if start is None else start._within(unquote(fragment))
-        return found if found is not None or name else self.at(self.resource.document)._within(unquote(fragment))
+        target = None if start is None else start._within(unquote(fragment))
+        return target if target is not None or name else self.at(self.resource.document)._within(unquote(fragment))
 
     def follow_dynamic(self, reference: str) -> "list[Node]":
         """Return the schemas that `$dynamicRef` or `$recursiveRef` can mean.
 
         Which of them applies depends on how validation reached this schema.
         """
-        found, anchor = self.follow(reference), reference.partition("#")[2]
+        target = self.follow(reference)
+        anchor = reference.partition("#")[2]
         candidates = self.documents.dynamic.get(anchor, [])
-        if found is None or all(one.value is not found.value for one in candidates):
-            return [] if found is None else [found]
-        return [one for one in candidates if one.resource is self.documents.root.resource] or candidates
+        if target is None or all(candidate.value is not target.value for candidate in candidates):
+            return [] if target is None else [target]
+        return [candidate for candidate in candidates if candidate.resource is self.documents.root.resource] or candidates
 
     def _within(self, fragment: str) -> "Node | None":
         """Return the subschema that a URI fragment names, as an anchor or as a JSON pointer; None if there is none."""
@@ -151,7 +152,8 @@ class Node:
             return self.at(self.resource.anchors[fragment]) if fragment in self.resource.anchors else None
         node = self
         for part in fragment.split("/")[1:]:
-            key, value = part.replace("~1", "/").replace("~0", "~"), node.value
+            key = part.replace("~1", "/").replace("~0", "~")
+            value = node.value
             if isinstance(value, dict) and key in value:
                 node = node.at(value[key])
             elif isinstance(value, list) and INDEX.fullmatch(key) and int(key) < len(value):
@@ -200,9 +202,11 @@ def _joined(base: str, name: str) -> str:
 
 def _inner(schema: dict[str, Any]) -> Iterator[Any]:
     """Yield the values in a schema that can be subschemas, also under unknown keywords: a reference can lead there."""
-    for key, held in schema.items():
+    for key, value in schema.items():
         if key not in DATA:
-            yield from held.values() if key in NAMED and isinstance(held, dict) else held if isinstance(held, list) else (held,)
+            yield from (
+                value.values() if key in NAMED and isinstance(value, dict) else value if isinstance(value, list) else (value,)
+            )
 
 
 def missing_references(documents: Documents) -> list[str]:
@@ -211,11 +215,11 @@ def missing_references(documents: Documents) -> list[str]:
     If a schema within the document has an `$id` of its own, validators differ in what a reference means, and none is reported.
     """
     root = documents.root.value
-    left = list(_inner(root)) if isinstance(root, dict) else []
-    while left:
-        if isinstance(value := left.pop(), dict):
+    pending = list(_inner(root)) if isinstance(root, dict) else []
+    while pending:
+        if isinstance(value := pending.pop(), dict):
             if isinstance(value.get("$id", value.get("id")), str):
                 return []
-            left += _inner(value)
+            pending += _inner(value)
     own = (node for node in documents.references if node.resource.document is root)
     return [node.get("$ref") for node in own if "://" not in node.get("$ref") and node.follow(node.get("$ref")) is None]

@@ -16,14 +16,14 @@ class Equality:
 
     def __init__(self, effort: Effort) -> None:
         self._effort = effort
-        self._known: dict[Pair, bool] = {}
+        self._is_equal: dict[Pair, bool] = {}
 
     def holds(self, one: Shape, other: Shape) -> bool:
         """Return whether the two shapes have the same keywords with equal values and subschemas. Raises TooMuchWork."""
         pair = direct(one), direct(other)
-        if pair not in self._known:
+        if pair not in self._is_equal:
             self._explore(pair)
-        return self._known[pair]
+        return self._is_equal[pair]
 
     def _explore(self, start: Pair) -> None:
         """Compare a pair of shapes and all pairs within it, and cache the results.
@@ -31,36 +31,37 @@ class Equality:
         Shapes can contain themselves. So each pair counts as equal until a difference is found, which then spreads to the pairs
         that contain it.
         """
-        users = defaultdict[Pair, list[Pair]](list)
-        self._known[start] = True
-        left, different = [start], list[Pair]()
-        while left:
-            pair = one, other = left.pop()
+        parents = defaultdict[Pair, list[Pair]](list)
+        self._is_equal[start] = True
+        pending = [start]
+        different = list[Pair]()
+        while pending:
+            pair = first, second = pending.pop()
             self._effort.spend(2)
-            if one is other:
+            if first is second:
                 continue
-            if not _is_alike(one, other):
-                self._known[pair] = False
+            if not _is_alike(first, second):
+                self._is_equal[pair] = False
                 different.append(pair)
                 continue
-            for key, shapes in one.inner.items():
+            for key, shapes in first.inner.items():
                 self._effort.spend(len(shapes))
                 for name, shape in shapes.items():
-                    inner = direct(shape), direct(other.inner[key][name])
-                    users[inner].append(pair)
-                    if inner not in self._known:
-                        self._known[inner] = True
-                        left.append(inner)
-                    elif not self._known[inner]:
+                    inner = direct(shape), direct(second.inner[key][name])
+                    parents[inner].append(pair)
+                    if inner not in self._is_equal:
+                        self._is_equal[inner] = True
+                        pending.append(inner)
+                    elif not self._is_equal[inner]:
                         different.append(inner)
         while different:
-            for user in users.pop(different.pop(), ()):
-                self._known[user] = False
-                different.append(user)
+            for parent in parents.pop(different.pop(), ()):
+                self._is_equal[parent] = False
+                different.append(parent)
 
 
-def _is_alike(one: Shape, other: Shape) -> bool:
+def _is_alike(first: Shape, second: Shape) -> bool:
     """Return whether two shapes are equal at the top level, without comparing their subschemas."""
-    if one.values != other.values or one.inner.keys() != other.inner.keys():
+    if first.values != second.values or first.inner.keys() != second.inner.keys():
         return False
-    return all(shapes.keys() == other.inner[key].keys() for key, shapes in one.inner.items())
+    return all(shapes.keys() == second.inner[key].keys() for key, shapes in first.inner.items())

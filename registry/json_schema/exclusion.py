@@ -36,7 +36,9 @@ def _is_empty(parts: Sequence[Shape], sums: Sequence[list[Shape]], effort: Effor
         inner = [part.all(kind) for part in added for kind in ("anyOf", "oneOf") if kind in part.inner]
         return _is_empty([*parts, *added], [*inner, *others], effort, depth - 1)
 
-    return depth > 0 and any(all(excludes(branch, sums[index + 1 :]) for branch in one) for index, one in enumerate(sums))
+    return depth > 0 and any(
+        all(excludes(branch, sums[index + 1 :]) for branch in branches) for index, branches in enumerate(sums)
+    )
 
 
 def _types(parts: Sequence[Shape]) -> frozenset[str]:
@@ -47,8 +49,8 @@ def _types(parts: Sequence[Shape]) -> frozenset[str]:
     enums = [part.values["enum"] for part in parts if "enum" in part.values]
     if not enums:
         return types
-    least = min(enums, key=len)
-    return types & {type_of(value) for key, value in least.items() if all(key in other for other in enums)}
+    smallest = min(enums, key=len)
+    return types & {type_of(value) for key, value in smallest.items() if all(key in enum for enum in enums)}
 
 
 def needs_object(shape: Shape) -> bool:
@@ -56,14 +58,16 @@ def needs_object(shape: Shape) -> bool:
 
     Any other value fits both branches, and so is refused.
     """
-    branches = (one for one in shape.all("oneOf") if all({*part.values, *part.inner} <= OF_OBJECTS for part in conjuncts(one)))
+    branches = (
+        branch for branch in shape.all("oneOf") if all({*part.values, *part.inner} <= OF_OBJECTS for part in conjuncts(branch))
+    )
     return len(list(islice(branches, 2))) == 2
 
 
 def _excludes_type(parts: Sequence[Shape], kind: str, effort: Effort, depth: int) -> bool:
     """Return whether it can be shown that no value of the JSON type `kind` fits all parts."""
     if kind in ("number", "integer"):
-        lows, highs = ([found for part in parts if (found := bound(part, is_upper=side))] for side in (False, True))
+        lows, highs = ([limit for part in parts if (limit := bound(part, is_upper=side))] for side in (False, True))
         return any(low > high or (low == high and (is_open or is_strict)) for low, is_open in lows for high, is_strict in highs)
     if kind not in COUNTS:
         return False
@@ -76,7 +80,7 @@ def _excludes_type(parts: Sequence[Shape], kind: str, effort: Effort, depth: int
     if any(_needs_only(part.one("not"), required) for part in parts if "not" in part.inner):
         return True
     return any(
-        exclude_each_other([one for part in parts for one in certain_schemas(part, name)], effort, depth - 1)
+        exclude_each_other([schema for part in parts for schema in certain_schemas(part, name)], effort, depth - 1)
         for name in sorted(required)
     )
 

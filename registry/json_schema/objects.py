@@ -38,30 +38,30 @@ def _property_changes(compare: Compare, reader: Shape, writer: Shape, name: str,
     """
     matching, unknown = _matching(reader, name)
     given, given_unknown = _matching(writer, name)
-    demands = [(one, given) for one in matching or [reader.one("additionalProperties")]]
+    demands = [(schema, given) for schema in matching or [reader.one("additionalProperties")]]
     demands += [
-        (one, [*given, given_unknown[pattern]] if pattern in given_unknown else given) for pattern, one in unknown.items()
+        (schema, [*given, given_unknown[pattern]] if pattern in given_unknown else given) for pattern, schema in unknown.items()
     ]
     for demanded, certain in demands:
-        found = list[Incompatibility]()
+        failures = list[Incompatibility]()
         if not certain:  # any of these can be the one that applies
-            others = [one for pattern, one in given_unknown.items() if matching or pattern not in unknown]
-            for one in (writer.one("additionalProperties"), *others):
-                found = found or compare(demanded, one, place)
-        for one in certain:
-            reasons = compare(demanded, one, place)
-            found = found or reasons
+            others = [schema for pattern, schema in given_unknown.items() if matching or pattern not in unknown]
+            for schema in (writer.one("additionalProperties"), *others):
+                failures = failures or compare(demanded, schema, place)
+        for schema in certain:
+            reasons = compare(demanded, schema, place)
+            failures = failures or reasons
             if not reasons:
-                found = []
+                failures = []
                 break
-        if not found:
+        if not failures:
             continue
         if name not in writer.named("properties"):
             yield different(_added(reader, writer, name), place, "documents can have it already")
         elif name not in reader.named("properties"):
             yield different(_removed(reader), place, "documents can have it")
         else:
-            yield from found
+            yield from failures
 
 
 def _other_changes(compare: Compare, reader: Shape, writer: Shape, place: str) -> Iterator[Incompatibility]:
@@ -73,8 +73,8 @@ def _other_changes(compare: Compare, reader: Shape, writer: Shape, place: str) -
         if pattern in given:
             yield from compare(demanded, given[pattern], where)
             continue
-        for one in (given_other, *(shape for old, shape in given.items() if _can_overlap(pattern, old))):
-            yield from compare(demanded, one, where)
+        for schema in (given_other, *(shape for old, shape in given.items() if _can_overlap(pattern, old))):
+            yield from compare(demanded, schema, where)
     for pattern in (pattern for pattern in given if pattern not in accepted):
         yield from compare(other, given[pattern], where)
     where = below(place, "additionalProperties")
@@ -98,7 +98,8 @@ def _dependency_changes(compare: Compare, reader: Shape, writer: Shape, place: s
             kind, detail = ("EXTENDED", "more") if name in given else ("ADDED", "other")
             yield different(f"DEPENDENCY_ARRAY_{kind}", below(place, "dependencies", name), f"it needs {detail} properties")
     for name, demanded in reader.named("dependentSchemas").items():
-        where, old = below(place, "dependencies", name), writer.named("dependentSchemas").get(name)
+        where = below(place, "dependencies", name)
+        old = writer.named("dependentSchemas").get(name)
         if old is not None:
             yield from compare(demanded, old, where)
         elif compare(demanded, ANYTHING, where):
@@ -113,14 +114,15 @@ def certain_schemas(shape: Shape, name: str) -> list[Shape]:
 
 def _matching(shape: Shape, name: str) -> tuple[list[Shape], dict[str, Shape]]:
     """Return the schemas that match a property's name, and, by pattern, those whose patterns RE2 cannot evaluate."""
-    found, unknown = [shape.inner["properties"][name]] if name in shape.named("properties") else [], {}
-    for pattern, one in shape.named("patternProperties").items():
+    matching = [shape.inner["properties"][name]] if name in shape.named("properties") else []
+    unknown = {}
+    for pattern, schema in shape.named("patternProperties").items():
         regex = regex_of(pattern)
         if regex is None:
-            unknown[pattern] = one
+            unknown[pattern] = schema
         elif regex.search(name.encode(errors="surrogatepass")):
-            found.append(one)
-    return found, unknown
+            matching.append(schema)
+    return matching, unknown
 
 
 def _can_overlap(pattern: str, other: str) -> bool:
@@ -132,7 +134,7 @@ def _can_overlap(pattern: str, other: str) -> bool:
 @lru_cache(maxsize=PATTERNS_MAX)
 def _prefix(pattern: str) -> str:
     """Return the literal text with which every match of an anchored pattern begins; empty if it is unknown."""
-    return found[1] if (found := PREFIX.fullmatch(pattern)) else ""
+    return match[1] if (match := PREFIX.fullmatch(pattern)) else ""
 
 
 def _added(reader: Shape, writer: Shape, name: str) -> str:

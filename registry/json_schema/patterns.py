@@ -83,7 +83,8 @@ def _is_known(unicode_property: str) -> bool:
 
 def _compiled(text: str) -> re2._Regexp | None:
     options = re2.Options()
-    options.log_errors, options.never_capture = False, True
+    options.log_errors = False
+    options.never_capture = True
     try:
         return re2.compile(text, options)
     except (re2.error, UnicodeEncodeError):
@@ -92,7 +93,9 @@ def _compiled(text: str) -> re2._Regexp | None:
 
 def _choices(tokens: list[str]) -> int:
     """Count the alternatives and optional parts that a pattern has if its repetitions are written out."""
-    groups, last = [0], 0  # the counts of the open groups, and of the part that a repetition would repeat
+    # the counts of the open groups, and of the part that a repetition would repeat
+    groups = [0]
+    last = 0
     for token in tokens:
         inner = 0
         if token[0] == "(":
@@ -116,7 +119,8 @@ class _Translation:
     def __init__(self, pattern: str) -> None:
         self.is_exact = True
         tokens = TOKEN.findall(pattern)
-        self.text, self.choices = "".join(map(self._token, tokens)), _choices(tokens)
+        self.text = "".join(map(self._token, tokens))
+        self.choices = _choices(tokens)
 
     def _token(self, token: str) -> str:
         """Translate one token of the pattern."""
@@ -141,16 +145,17 @@ class _Translation:
     def _class(self, token: str) -> str:
         """Translate a character class, such as `[^a-z]`."""
         is_negated = token.startswith("[^")
-        members = [self._member(one) for one in IN_CLASS.findall(token[1 + is_negated : -1])]
+        members = [self._member(text) for text in IN_CLASS.findall(token[1 + is_negated : -1])]
         self.is_exact &= "[:" not in token[1:]  # POSIX's classes, which only some validators know
         if not members:
             return r"[\x00-\x{10ffff}]" if is_negated else r"[^\x00-\x{10ffff}]"
-        parts, index = [], 0
+        parts = []
+        index = 0
         while index < len(members):
             group = members[index : index + 3]
             if len(group) == 3 and group[1] is None:  # a range, or three members if one end is a set
-                parts.append(("" if any(isinstance(one, str) for one in group) else "-").join(map(_written, group[::2])))
-                parts.append(_written(None) if any(isinstance(one, str) for one in group) else "")
+                parts.append(("" if any(isinstance(member, str) for member in group) else "-").join(map(_written, group[::2])))
+                parts.append(_written(None) if any(isinstance(member, str) for member in group) else "")
                 index += 3
             else:
                 parts.append(_written(group[0]))
@@ -161,7 +166,8 @@ class _Translation:
         """Translate a member of a character class into a code point, the text of a set of characters, or None for a dash."""
         if len(token) == 1:
             return None if token == "-" else ord(token)
-        letter, rest = token[1], token[2:]
+        letter = token[1]
+        rest = token[2:]
         if token in SETS:
             return SETS[token]
         if letter in "pP" and rest:

@@ -46,12 +46,14 @@ def limit(schema: Node, key: str) -> Any:
 
 
 def type_check(schema: Node) -> Check | None:
-    named = schema.get("type")
-    names = [one for one in (named if isinstance(named, list) else [named]) if isinstance(one, str) and one in TYPES]
+    declared = schema.get("type")
+    names = [name for name in (declared if isinstance(declared, list) else [declared]) if isinstance(name, str) and name in TYPES]
     tests = [TYPES[name] for name in names]
     if not tests:
         return None
-    first, others, reason = tests[0], tests[1:], f" is no {' or '.join(names)}"
+    first = tests[0]
+    others = tests[1:]
+    reason = f" is no {' or '.join(names)}"
 
     def check(value: Any, _effort: Effort) -> str | None:
         return None if first(value) or any(test(value) for test in others) else reason
@@ -62,7 +64,7 @@ def type_check(schema: Node) -> Check | None:
 def among(allowed: list[Any]) -> Check:
     """Return a check that a value equals one of the allowed ones."""
     unlimited = Effort(1 << 62)  # the schema was accepted already
-    keys = {identity(one, unlimited) for one in allowed}
+    keys = {identity(value, unlimited) for value in allowed}
 
     def check(value: Any, effort: Effort) -> str | None:
         return None if identity(value, effort) in keys else f" is {shown(value)}, which is not allowed"
@@ -74,9 +76,9 @@ def identity(value: Any, effort: Effort) -> Hashable:
     """Return a hashable key that is equal for values that are equal in JSON: 1 equals 1.0, but not true."""
     effort.spend(1)
     if isinstance(value, dict):
-        return frozenset((key, identity(held, effort)) for key, held in value.items())
+        return frozenset((key, identity(member, effort)) for key, member in value.items())
     if isinstance(value, list):
-        return tuple(identity(held, effort) for held in value)
+        return tuple(identity(item, effort) for item in value)
     return ("boolean", value) if isinstance(value, bool) else value
 
 
@@ -121,7 +123,7 @@ def number_check(schema: Node) -> Check | None:
         least, above = None, least
     if schema.get("exclusiveMaximum") is True:
         most, below = None, most
-    if all(one is None for one in (least, most, step, above, below)):
+    if all(bound is None for bound in (least, most, step, above, below)):
         return None
 
     def check(value: Any, _effort: Effort) -> str | None:

@@ -28,8 +28,9 @@ class JsonSchema:
 
     def __init__(self, text: str, referenced: Iterable[Named]) -> None:
         """Parse the text, and check it against its meta-schema. Raises JsonSchemaError."""
-        self._source, self._value = text, _loaded(text)
-        self._others = {name: _referenced(other) for name, other in referenced}
+        self._source = text
+        self._value = _loaded(text)
+        self._others = {name: _referenced(referenced_text) for name, referenced_text in referenced}
         if not isinstance(self._value, dict | bool):
             raise JsonSchemaError("a schema is an object, true or false")
         check_schema(self._value)
@@ -95,9 +96,9 @@ class JsonSchema:
         Validators read a schema without `$schema` as draft 7 or as a later draft, so it must be compatible under both readings.
         """
         assert isinstance(writer, JsonSchema), writer
-        found = incompatibilities(self._shape, writer._shape, is_lenient=is_lenient)
-        if found or (self._later_shape, writer._later_shape) == (self._shape, writer._shape):
-            return found
+        reasons = incompatibilities(self._shape, writer._shape, is_lenient=is_lenient)
+        if reasons or (self._later_shape, writer._later_shape) == (self._shape, writer._shape):
+            return reasons
         return incompatibilities(self._later_shape, writer._later_shape, is_lenient=is_lenient)
 
     @cached_property
@@ -111,7 +112,7 @@ class JsonSchema:
     @cached_property
     def _later_shape(self) -> Shape:
         """The shape of the schema if documents without `$schema` are read with the keywords of all drafts."""
-        is_named = all(draft_of(one, EVERY_DRAFT) != EVERY_DRAFT for one in (self._value, *self._others.values()))
+        is_named = all(draft_of(document, EVERY_DRAFT) != EVERY_DRAFT for document in (self._value, *self._others.values()))
         if is_named or LATER.search(self.meaning) is None:
             return self._shape
         return shape_of(Documents(self._value, self._others, EVERY_DRAFT))
@@ -123,12 +124,12 @@ class JsonSchema:
     def mismatch(self, data: bytes, _indexes: Sequence[int], effort: Effort) -> str | None:
         effort.spend(1 + len(data) // BYTES_A_UNIT)
         try:
-            found = self._check(exact_loads(data) if self._has_decimals else json.loads(data), effort)
+            reason = self._check(exact_loads(data) if self._has_decimals else json.loads(data), effort)
         except (ValueError, ArithmeticError) as error:
             return f"not JSON: {error}"
         except RecursionError:
             return "there are too many values within each other"
-        return None if found is None else f"the document{found}"
+        return None if reason is None else f"the document{reason}"
 
     @cached_property
     def _check(self) -> Check:

@@ -70,7 +70,7 @@ def shape_of(documents: Documents) -> Shape:
 def identity(value: Any) -> Hashable:
     """Return a hashable key that is equal for values that are equal in JSON: 1 equals 1.0, but not true."""
     if isinstance(value, dict):
-        return frozenset((key, identity(held)) for key, held in value.items())
+        return frozenset((key, identity(member)) for key, member in value.items())
     if isinstance(value, list):
         return tuple(map(identity, value))
     return ("number", decimal_of(value) if value == value else None) if is_number(value) else value
@@ -84,15 +84,17 @@ class _Shaper:
         self._left: list[tuple[Node, Shape]] = []
 
     def run(self, root: Node) -> Shape:
-        found = self._shape(root)
+        root_shape = self._shape(root)
         while self._left:
             node, shape = self._left.pop()
             shape.has_default = node.get("default") is not None
             if not node.is_only_reference:
                 shape.values = dict(_values(node))
-                shape.inner = {key: {name: self._shape(node.at(one)) for name, one in held.items()} for key, held in _inner(node)}
+                shape.inner = {
+                    key: {name: self._shape(node.at(schema)) for name, schema in schemas.items()} for key, schemas in _inner(node)
+                }
             self._add_references(node, shape)
-        return found
+        return root_shape
 
     def _shape(self, node: Node) -> Shape:
         """Return the shape of a schema. The shape of a new schema is empty until `run` fills it."""
@@ -109,22 +111,27 @@ class _Shaper:
             reference = node.get(key)
             if not isinstance(reference, str) or node.draft < draft:
                 continue
-            found = [one for one in [node.follow(reference)] if one] if key == "$ref" else node.follow_dynamic(reference)
-            if len(found) == 1:
-                target = self._shape(found[0])
+            targets = (
+                [followed for followed in [node.follow(reference)] if followed]
+                if key == "$ref"
+                else node.follow_dynamic(reference)
+            )
+            if len(targets) == 1:
+                target = self._shape(targets[0])
             else:
-                target = Shape({UNKNOWN: reference}, {UNKNOWN: dict(enumerate(map(self._shape, found)))})
+                target = Shape({UNKNOWN: reference}, {UNKNOWN: dict(enumerate(map(self._shape, targets)))})
             branches = shape.inner.setdefault("allOf", {})
             branches[len(branches)] = target
 
 
 def _values(node: Node) -> Iterator[tuple[str, Any]]:
     """Yield the schema's keywords that have no subschemas, with normalized values."""
-    named = node.get("type")
-    names = [named] if isinstance(named, str) else named if isinstance(named, list) else []
+    declared = node.get("type")
+    names = [declared] if isinstance(declared, str) else declared if isinstance(declared, list) else []
     if names and all(isinstance(name, str) and name in TYPES for name in names):
         yield "type", frozenset([*names, *(["integer"] if "number" in names else [])])
-    if (allowed := _allowed(node)) is not None:
+    allowed = _allowed(node)
+    if allowed is not None:
         yield "enum", allowed
     yield from _limits(node).items()
     if isinstance(node.get("pattern"), str):
@@ -134,8 +141,8 @@ def _values(node: Node) -> Iterator[tuple[str, Any]]:
     if required := _names(node.get("required")):
         yield "required", required
     needs: dict[str, frozenset[str]] = {}
-    for name, held in _dependencies(node, "dependentRequired"):
-        if needed := _names(held):
+    for name, dependency in _dependencies(node, "dependentRequired"):
+        if needed := _names(dependency):
             needs[name] = needs.get(name, frozenset()) | needed
     if needs:
         yield "dependentRequired", needs
@@ -146,11 +153,11 @@ def _values(node: Node) -> Iterator[tuple[str, Any]]:
 def _allowed(node: Node) -> "Allowed | None":
     """Return the values that `enum` and `const` allow together; None if the schema has neither."""
     listed = node.get("enum")
-    found = Allowed({identity(one): one for one in listed}) if isinstance(listed, list) else None
+    allowed = Allowed({identity(value): value for value in listed}) if isinstance(listed, list) else None
     if "const" in node.value and has_keyword(node.draft, "const"):
         key = identity(node.value["const"])
-        return Allowed({key: node.value["const"]} if found is None or key in found else {})
-    return found
+        return Allowed({key: node.value["const"]} if allowed is None or key in allowed else {})
+    return allowed
 
 
 class Allowed(dict[Hashable, Any]):
@@ -167,11 +174,11 @@ def _limits(node: Node) -> dict[str, Decimal]:
     keys = (
         (*LIMITS, "minContains", "maxContains") if has_keyword(node.draft, "minContains") and "contains" in node.value else LIMITS
     )
-    found = {key: decimal_of(node.value[key]) for key in keys if is_number(node.value.get(key))}
+    limits = {key: decimal_of(node.value[key]) for key in keys if is_number(node.value.get(key))}
     for plain, exclusive in (("minimum", "exclusiveMinimum"), ("maximum", "exclusiveMaximum")):
-        if node.get(exclusive) is True and plain in found:  # draft 4
-            found[exclusive] = found.pop(plain)
-    return {key: number for key, number in found.items() if not number.is_nan()}
+        if node.get(exclusive) is True and plain in limits:  # draft 4
+            limits[exclusive] = limits.pop(plain)
+    return {key: number for key, number in limits.items() if not number.is_nan()}
 
 
 def _names(value: Any) -> frozenset[str]:
@@ -186,34 +193,38 @@ def _dependencies(node: Node, newer: str) -> list[tuple[str, Any]]:
 
 def _of_draft_3(node: Node) -> str:
     """Return, as JSON text, the schema's keywords of draft 3 that later drafts lack; empty if it has none."""
-    found = {key: node.value[key] for key in ("extends", "disallow", "divisibleBy", "dependencies") if key in node.value}
-    if isinstance(node.get("type"), list) and not all(isinstance(one, str) for one in node.get("type")):
-        found["type"] = node.get("type")
-    found |= {f"/{name}": True for name, one in by_name(node.value, "properties").items() if node.at(one).get("required") is True}
-    return exact_dumps(found, sort_keys=True) if found else ""
+    keywords = {key: node.value[key] for key in ("extends", "disallow", "divisibleBy", "dependencies") if key in node.value}
+    if isinstance(node.get("type"), list) and not all(isinstance(kind, str) for kind in node.get("type")):
+        keywords["type"] = node.get("type")
+    keywords |= {
+        f"/{name}": True for name, schema in by_name(node.value, "properties").items() if node.at(schema).get("required") is True
+    }
+    return exact_dumps(keywords, sort_keys=True) if keywords else ""
 
 
 def _inner(node: Node) -> Iterator[tuple[str, dict[Any, Any]]]:
     """Yield the schema's keywords that have subschemas, each with its subschemas by name or index."""
     value = node.value
-    for key, held in value.items():
-        if key in SINGLE and has_keyword(node.draft, key) and _is_schema(held):
+    for key, keyword_value in value.items():
+        if key in SINGLE and has_keyword(node.draft, key) and _is_schema(keyword_value):
             if key not in ("then", "else") or "if" in value:
-                yield key, {"": held}
-        elif key in ("properties", "patternProperties") and isinstance(held, dict) and held:
-            yield key, held
-        elif key in ("allOf", "anyOf", "oneOf") and isinstance(held, list) and held:
-            yield key, dict(enumerate(held))
-    first, rest = value.get("prefixItems") if has_keyword(node.draft, "prefixItems") else None, value.get("items")
+                yield key, {"": keyword_value}
+        elif key in ("properties", "patternProperties") and isinstance(keyword_value, dict) and keyword_value:
+            yield key, keyword_value
+        elif key in ("allOf", "anyOf", "oneOf") and isinstance(keyword_value, list) and keyword_value:
+            yield key, dict(enumerate(keyword_value))
+    first = value.get("prefixItems") if has_keyword(node.draft, "prefixItems") else None
+    rest = value.get("items")
     if isinstance(rest, list):
-        first, rest = rest, value.get("additionalItems")
+        first = rest
+        rest = value.get("additionalItems")
     elif rest is None and node.draft != 2020 and _is_schema(value.get("additionalItems")):
         yield IDLE_ITEMS, {"": value["additionalItems"]}
     if isinstance(first, list):
         yield "prefixItems", dict(enumerate(first))
     if _is_schema(rest):
         yield "items", {"": rest}
-    if schemas := {name: one for name, one in _dependencies(node, "dependentSchemas") if _is_schema(one)}:
+    if schemas := {name: schema for name, schema in _dependencies(node, "dependentSchemas") if _is_schema(schema)}:
         yield "dependentSchemas", schemas
 
 
@@ -227,8 +238,8 @@ def direct(shape: Shape) -> Shape:
     while not shape.values and len(shape.inner) == 1 and len(shape.named("allOf")) == 1 and shape not in seen:
         seen.add(shape)
         shape = shape.behind or shape.inner["allOf"][0]
-    for one in seen:
-        one.behind = shape
+    for referrer in seen:
+        referrer.behind = shape
     return shape
 
 
@@ -239,11 +250,12 @@ def conjuncts(shape: Shape) -> list[Shape]:
 
 def reachable(shape: Shape, keys: tuple[str, ...]) -> list[Shape]:
     """Return the shape and its subschemas under these keywords, recursively and breadth first."""
-    found, seen = [shape], {shape}
-    for one in found:
+    shapes = [shape]
+    seen = {shape}
+    for parent in shapes:
         for key in keys:
-            for branch in one.all(key):
+            for branch in parent.all(key):
                 if branch not in seen:
                     seen.add(branch)
-                    found.append(branch)
-    return found
+                    shapes.append(branch)
+    return shapes

@@ -15,18 +15,18 @@ PARTS = {"items": "array", "not": "not", "if": "conditional.if", "then": "condit
 
 def tagged_places(schema: Any) -> list[Tagged]:
     """Return the objects and properties of the schema that have tags, each with its tags."""
-    return [Tagged(place, tuple(tags)) for place, node in _places(schema, "") if (tags := tags_of(node))]
+    return [Tagged(target, tuple(tags)) for target, node in _places(schema, "") if (tags := tags_of(node))]
 
 
 def change_tags(schema: Any, added: Tags, removed: Tags) -> None:
     """Add and remove tags by modifying the schema. Raises ValueError for a path that does not exist."""
     nodes = dict(_places(schema, ""))
-    for place in dict.fromkeys((*added, *removed)):
-        if place not in nodes:
-            raise ValueError(f"No matching path '{place.path}' found in the schema")
-        tags = changed(tags_of(nodes[place]), place, added, removed)
-        nodes[place].pop(TAGS, None)
-        nodes[place] |= {TAGS: tags} if tags else {}
+    for target in dict.fromkeys((*added, *removed)):
+        if target not in nodes:
+            raise ValueError(f"No matching path '{target.path}' found in the schema")
+        tags = changed(tags_of(nodes[target]), target, added, removed)
+        nodes[target].pop(TAGS, None)
+        nodes[target] |= {TAGS: tags} if tags else {}
 
 
 def _places(schema: Any, scope: str, *, is_property: bool = False) -> Iterator[tuple[TagTarget, dict[str, Any]]]:
@@ -41,13 +41,13 @@ def _places(schema: Any, scope: str, *, is_property: bool = False) -> Iterator[t
             yield from _places(branch, f"{scope}{name}.{index}.")
     for key, name in PARTS.items():
         yield from _places(schema.get(key), f"{scope}{name}.")
-    own = f"{scope}object"
+    object_path = f"{scope}object"
     if not is_property and (schema.get("type") == "object" or "properties" in schema):
-        yield TagTarget(own, RECORD), schema
+        yield TagTarget(object_path, RECORD), schema
     for name, value in by_name(schema, "properties").items():
         if isinstance(value, dict):
-            yield TagTarget(f"{own}.{name}", FIELD), value
-            yield from _places(value, f"{own}.{name}.", is_property=True)
+            yield TagTarget(f"{object_path}.{name}", FIELD), value
+            yield from _places(value, f"{object_path}.{name}.", is_property=True)
     for key in ("definitions", "$defs"):
         for name, value in by_name(schema, key).items():
-            yield from _places(value, f"{own}.{key}.{name}.")
+            yield from _places(value, f"{object_path}.{key}.{name}.")

@@ -45,24 +45,29 @@ def check_schema(root: dict[str, Any] | bool) -> None:
         return
     if not isinstance(root.get("$schema", ""), str):
         raise JsonSchemaError("at #/$schema: it must be a URI")
-    kind = validator_for(root, default=Draft7Validator)
-    validator, draft = kind(kind.META_SCHEMA), draft_of(kind.META_SCHEMA, DEFAULT_DRAFT)
+    validator_class = validator_for(root, default=Draft7Validator)
+    validator = validator_class(validator_class.META_SCHEMA)
+    draft = draft_of(validator_class.META_SCHEMA, DEFAULT_DRAFT)
     seen = set[str]()
-    for schema, place, _ in _schemas(root, draft):
-        form = {key: _hollow(key, held, draft) for key, held in schema.items() if key in KEYWORDS or key[:1] == "$"}
-        if (text := repr(form)) not in seen:
+    for schema, path, _ in _schemas(root, draft):
+        form = {key: _hollow(key, value, draft) for key, value in schema.items() if key in KEYWORDS or key[:1] == "$"}
+        text = repr(form)
+        if text not in seen:
             seen.add(text)
             if not validator.is_valid(form):
                 error = next(validator.iter_errors(form | {key: schema[key] for key in form if key in LIMITS}))
-                error = next((one for one in error.context if one.validator == "enum" and isinstance(one.instance, str)), error)
-                path = [part for part in error.absolute_path if isinstance(part, str)]  # lists have lost items
-                raise JsonSchemaError(f"at {'/'.join((place, *path))}: {error.message[:200]}")
+                error = next(
+                    (cause for cause in error.context if cause.validator == "enum" and isinstance(cause.instance, str)), error
+                )
+                keys = [part for part in error.absolute_path if isinstance(part, str)]  # lists have lost items
+                raise JsonSchemaError(f"at {'/'.join((path, *keys))}: {error.message[:200]}")
 
 
 def check_new(root: dict[str, Any] | bool) -> None:
     """Check the depth and the regular expressions of a new schema. Raises ValueError."""
-    seen, characters = set[str](), 0
-    for schema, place, depth in _schemas(root, draft_of(root, DEFAULT_DRAFT)):
+    seen = set[str]()
+    characters = 0
+    for schema, path, depth in _schemas(root, draft_of(root, DEFAULT_DRAFT)):
         if depth > DEPTH_MAX:
             raise JsonSchemaError(f"more than {DEPTH_MAX} schemas within each other")
         for pattern in (schema.get("pattern"), *by_name(schema, "patternProperties")):
@@ -73,64 +78,64 @@ def check_new(root: dict[str, Any] | bool) -> None:
                 characters += len(pattern)
                 if characters > PYTHON_CHARACTERS_MAX:
                     raise JsonSchemaError(
-                        f"at {place}/pattern: {pattern[:200]!r} is no regular expression of ECMA-262, "
+                        f"at {path}/pattern: {pattern[:200]!r} is no regular expression of ECMA-262, "
                         f"and other patterns can have {PYTHON_CHARACTERS_MAX} characters together"
                     )
                 if not is_python_pattern(pattern):
-                    raise JsonSchemaError(f"at {place}/pattern: {pattern[:200]!r} is no regular expression")
+                    raise JsonSchemaError(f"at {path}/pattern: {pattern[:200]!r} is no regular expression")
     check_depth(root)
 
 
 def _schemas(root: Any, draft: int) -> Iterator[tuple[dict[str, Any], str, int]]:
     """Yield the root and all its subschemas, each with its path and its depth."""
-    left = [(root, "#", 1)]
-    while left:
-        schema, place, depth = left.pop()
+    pending = [(root, "#", 1)]
+    while pending:
+        schema, path, depth = pending.pop()
         if not isinstance(schema, dict):
             continue
-        yield schema, place, depth
-        for key, held in schema.items():
+        yield schema, path, depth
+        for key, value in schema.items():
             if not _has_schemas(key, draft):
                 continue
-            if isinstance(held, list) or (key in NAMED and isinstance(held, dict)):
-                inner = enumerate(held) if isinstance(held, list) else held.items()
-                left += [(one, f"{place[-200:]}/{key}/{name}", depth + 1) for name, one in inner]
+            if isinstance(value, list) or (key in NAMED and isinstance(value, dict)):
+                inner = enumerate(value) if isinstance(value, list) else value.items()
+                pending += [(subschema, f"{path[-200:]}/{key}/{name}", depth + 1) for name, subschema in inner]
             else:
-                left.append((held, f"{place[-200:]}/{key}", depth + 1))
+                pending.append((value, f"{path[-200:]}/{key}", depth + 1))
 
 
 def _has_schemas(key: str, draft: int) -> bool:
     return key in SINCE and SINCE[key][0] <= draft <= SINCE[key][1]
 
 
-def _hollow(key: str, held: Any, draft: int) -> Any:
+def _hollow(key: str, value: Any, draft: int) -> Any:
     """Return a small stand-in for a keyword's value that is valid exactly if the value is.
 
     Subschemas are emptied or left out, and lists are shortened.
     """
-    if key in TEXTS and isinstance(held, str):
+    if key in TEXTS and isinstance(value, str):
         return ""
-    if key in LIMITS and type(held) in (int, float):
-        return type(held)((held > 0) - (held < 0)) if held == held // 1 else held  # of the same type and sign
-    if key == "examples" and isinstance(held, list):
+    if key in LIMITS and type(value) in (int, float):
+        return type(value)((value > 0) - (value < 0)) if value == value // 1 else value  # of the same type and sign
+    if key == "examples" and isinstance(value, list):
         return []
-    if key in ("enum", "required") and isinstance(held, list):
-        return _distinct(held) if key == "enum" else _names(held)
+    if key in ("enum", "required") and isinstance(value, list):
+        return _distinct(value) if key == "enum" else _names(value)
     has_schemas = _has_schemas(key, draft)
-    if isinstance(held, dict) and (key == "dependentRequired" or (has_schemas and key in NAMED)):
-        values = {name: _names(one) if isinstance(one, list) else one for name, one in held.items()}
-        kinds = {repr(one) if isinstance(one, list) else type(one): (name, one) for name, one in values.items()}
-        return {name: one for name, one in kinds.values() if not (has_schemas and isinstance(one, dict))}
-    if isinstance(held, list) and has_schemas:
-        return list({type(one): one for one in held if not isinstance(one, dict)}.values()) or [{}][: len(held)]
-    if isinstance(held, list) and key == "type":
-        return held[: TYPES_MAX + 1]
-    return {} if has_schemas and isinstance(held, dict) else held
+    if isinstance(value, dict) and (key == "dependentRequired" or (has_schemas and key in NAMED)):
+        values = {name: _names(entry) if isinstance(entry, list) else entry for name, entry in value.items()}
+        kinds = {repr(entry) if isinstance(entry, list) else type(entry): (name, entry) for name, entry in values.items()}
+        return {name: entry for name, entry in kinds.values() if not (has_schemas and isinstance(entry, dict))}
+    if isinstance(value, list) and has_schemas:
+        return list({type(entry): entry for entry in value if not isinstance(entry, dict)}.values()) or [{}][: len(value)]
+    if isinstance(value, list) and key == "type":
+        return value[: TYPES_MAX + 1]
+    return {} if has_schemas and isinstance(value, dict) else value
 
 
 def _names(listed: list[Any]) -> list[Any]:
     """Return a short stand-in for a list that must have distinct strings. It keeps one violation, if there is any."""
-    return [one for one in listed if not isinstance(one, str)][:1] or _distinct(listed)
+    return [item for item in listed if not isinstance(item, str)][:1] or _distinct(listed)
 
 
 def _distinct(listed: list[Any]) -> list[Any]:
@@ -139,8 +144,9 @@ def _distinct(listed: list[Any]) -> list[Any]:
     The library would compare all pairs.
     """
     seen = set[Hashable]()
-    for one in listed:
-        if (key := identity(one)) in seen:
-            return [one, one]
+    for item in listed:
+        key = identity(item)
+        if key in seen:
+            return [item, item]
         seen.add(key)
     return [""][: len(listed)]

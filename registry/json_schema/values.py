@@ -40,7 +40,7 @@ def by_type(shape: Shape) -> list[Shape]:
     groups = [
         {kind, "integer"} if kind == "number" else {kind} for kind in sorted(types) if kind != "integer" or "number" not in types
     ]
-    return [Shape(shape.values | {"type": frozenset(one)}, shape.inner) for one in groups] if len(groups) > 1 else [shape]
+    return [Shape(shape.values | {"type": frozenset(group)}, shape.inner) for group in groups] if len(groups) > 1 else [shape]
 
 
 def type_changes(reader: Shape, writer: Shape, place: str) -> Iterator[Incompatibility]:
@@ -126,7 +126,8 @@ def _enum_changes(reader: Shape, writer: Shape, place: str) -> Iterator[Incompat
     accepted, given = reader.values.get("enum"), writer.values.get("enum")
     if accepted is None:
         return
-    place, types = below(place, "enum"), writer.values.get("type", TYPES)
+    place = below(place, "enum")
+    types = writer.values.get("type", TYPES)
     if given is None and types <= {"null", "boolean"}:
         given = {value: value for value in (None, True, False)}
     if given is None:
