@@ -1,4 +1,4 @@
-"""HTTP in front of any cluster. Each room is a process of its own, so that its work never shares a node's event loop.
+"""HTTP servers in front of any cluster. Each runs in its own process, so its work never shares a node's event loop.
 
 Change here: the console, the gateway, and what they share.
 """

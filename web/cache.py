@@ -21,15 +21,21 @@ class _Entry:
 
 
 class Cache:
-    """Owned by one person's session. Several threads may use it; one of them reads, and the others get its result."""
+    """A thread-safe cache of recent results, which evicts the least recently used key.
+
+    A cache belongs to one user's session. If several threads need the same key, one reads it and the others get its result.
+    """
 
     def __init__(self, entries_max: int = ENTRIES_MAX) -> None:
         self._entries_max = entries_max
-        self._entries: dict[Hashable, _Entry] = {}  # the one that was used last is last
+        self._entries: dict[Hashable, _Entry] = {}  # the least recently used first
         self._lock = threading.Lock()
 
     def __call__(self, key: Hashable, max_age_s: float | Callable[[Value], float], read: Callable[[], Value]) -> Value:
-        """The result of `read`, or an earlier one. Its age may depend on the result. Errors are not kept."""
+        """Return the cached value of `key`, or call `read` if the value is missing or older than `max_age_s`.
+
+        `max_age_s` can be a function of the cached value. Errors are not cached.
+        """
         with self._lock:
             entry = self._entries[key] = self._entries.pop(key, _Entry())
             if len(self._entries) > self._entries_max:
@@ -46,7 +52,7 @@ class Cache:
             entry.reading.release()
 
     def peek(self, key: Hashable, max_age_s: float) -> Any:
-        """A result that is young enough, or None. It never waits, so an event loop may call it."""
+        """Return the cached value if it is at most `max_age_s` old, else None. Never blocks, so an event loop may call it."""
         entry = self._entries.get(key)
         return None if entry is None or entry.read_s is None or time.monotonic() - entry.read_s > max_age_s else entry.value
 

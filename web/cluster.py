@@ -6,7 +6,10 @@ from quorumlog.admin.schemas.registry import Registry
 
 
 def find_registry(admin: Admin, program: str) -> Registry:
-    """The one that the program was started with, or that the nodes name. Raises Unsupported if there is none."""
+    """Return the schema registry that the program was started with, or else the one that the nodes advertise.
+
+    Raises Unsupported if there is none. `program` is the name to use in that message.
+    """
     servers = admin.servers
     if not servers.registry:  # any node in service will do, also if those that the program was started with are down
         servers = servers.at(broker.address for broker in admin.metadata(()).brokers.values())

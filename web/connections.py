@@ -1,4 +1,4 @@
-"""A time limit for clients. uvicorn waits for a request without end, so silent connections would take all its places."""
+"""A time limit for clients. uvicorn waits forever for a request, so silent clients could use up all connections."""
 
 import asyncio
 
@@ -8,7 +8,7 @@ REQUEST_S = 60.0  # for the head and the body of a request to arrive
 
 
 class TimedProtocol(H11Protocol):
-    """One connection. A response may take any time."""
+    """An HTTP connection that is aborted if no complete request arrives in time. A response may take any time."""
 
     _timer: asyncio.TimerHandle | None = None
 
@@ -33,6 +33,7 @@ class TimedProtocol(H11Protocol):
             self._timer.cancel()
 
     def _check(self) -> None:
+        """Restart the timer if a response is in progress; otherwise abort the connection."""
         is_responding = self.cycle is not None and not self.cycle.more_body and not self.cycle.response_complete
         if is_responding and not self.transport.is_closing():
             self._start_timer()

@@ -1,4 +1,4 @@
-"""The errors with which the console and the gateway refuse a request. Each of them has its own form for the response."""
+"""The errors with which the console and the gateway refuse a request. Each server has its own format for the response."""
 
 from fastapi.exceptions import RequestValidationError
 from starlette.exceptions import HTTPException

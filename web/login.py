@@ -16,7 +16,7 @@ UNAUTHORIZED, TOO_MANY_REQUESTS = 401, 429
 
 
 class Login:
-    """The client of one person, or of everybody if the cluster has no logins. Several threads may use it."""
+    """An admin client with the credentials of one user, or shared by everybody if the cluster has no logins. Thread-safe."""
 
     def __init__(self, servers: Servers, open_admin: Callable[[Servers], Admin]) -> None:
         self.admin, self._open_admin = open_admin(servers), open_admin
@@ -26,20 +26,21 @@ class Login:
 
     @property
     def user(self) -> str | None:
+        """The name of the user, or None if the cluster has no logins."""
         security = self.admin.servers.security
         return security.user if security.uses_sasl else None
 
     @property
     def servers(self) -> Servers:
-        """The cluster for a new client. The nodes that the program was started with may be down by now."""
+        """The connection settings for a new client, with the nodes known now: the configured ones may be down."""
         return self.admin.transport.known_servers()
 
     def is_verified(self, max_age_s: float) -> bool:
-        """Whether `verify_credentials` would return at once. An event loop may call it."""
+        """Return whether the credentials were verified within `max_age_s`, or need no check. An event loop may call it."""
         return self.user is None or bool(self._verified.peek("login", max_age_s))
 
     def verify_credentials(self, max_age_s: float, *, tolerates_outage: bool = False) -> None:
-        """Log in again if the last time is too long ago, because open connections outlive a password.
+        """Log in to the cluster again if the last check is older than `max_age_s`: open connections outlive a password.
 
         A refusal ends the login, and raises HttpError. An outage of the cluster raises AdminError, unless it is tolerated.
         """
@@ -59,6 +60,7 @@ class Login:
             self._verified("login", max_age_s, log_in)
 
     def _log_in(self) -> None:
+        """Open a new connection, so that the cluster checks the credentials."""
         with self._open_admin(self.servers) as admin:
             admin.transport.contact()
 
@@ -68,14 +70,14 @@ class Login:
 
 
 class LoginLimit:
-    """Limits the logins in progress, which anybody can cause. A further one waits up to `wait_s`."""
+    """A limit on concurrent login attempts, which anybody can start. A further attempt waits up to `wait_s`."""
 
     def __init__(self, wait_s: float) -> None:
         self._wait_s, self._free = wait_s, threading.Semaphore(LOGINS_AT_ONCE_MAX)
 
     @contextlib.contextmanager
     def admitted(self) -> Iterator[None]:
-        """Raises HttpError."""
+        """Hold a slot for one login attempt during the `with` block. Raises HttpError if none becomes free in time."""
         if not self._free.acquire(timeout=self._wait_s):
             raise HttpError(TOO_MANY_REQUESTS, "too many logins are in progress; try again")
         try:

@@ -25,7 +25,10 @@ STOP_S = 2
 
 
 class Server:
-    """Serves on a thread of its own, inside a `with` statement. `name` is for messages. Raises InvalidInput."""
+    """An HTTP server that runs an ASGI application on its own thread, inside a `with` statement.
+
+    `name` is used in messages. Raises InvalidInput if the address or the certificate cannot be used.
+    """
 
     def __init__(self, name: str, app: ASGIApp, settings: Listening, connections_max: int = CONNECTIONS_MAX) -> None:
         self._name = name
@@ -69,7 +72,7 @@ class Server:
         return self
 
     def check(self) -> None:
-        """For the owner to call now and then. Raises AdminError if the server has ended."""
+        """Raise AdminError if the server's thread has ended. The owner calls this periodically."""
         if not self._thread.is_alive():
             raise AdminError(f"the {self._name}'s server has ended")
 
@@ -80,7 +83,7 @@ class Server:
 
 
 def _renewal(name: str, certificate_file: str, key_file: str | None) -> Callable[..., None]:
-    """A callback that gives each handshake the newest valid certificate."""
+    """Return an SNI callback that gives each TLS handshake the newest valid certificate."""
 
     def load() -> ssl.SSLContext:
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)

@@ -11,7 +11,9 @@ HOST = "127.0.0.1"
 
 @dataclass(frozen=True, slots=True)
 class Listening:
-    """If the cluster uses SASL, each person logs in, and the user and the password in `servers` are never used.
+    """The settings of an HTTP server: its address, its TLS files, and the cluster that it serves.
+
+    If the cluster uses SASL, each person logs in, and the user and the password in `servers` are never used.
 
     `host_names` are the names under which clients reach the server, beside localhost and IP addresses.
     Port 0 lets the system choose. Raises InvalidInput if other machines could use the server without a login or without TLS.
@@ -51,7 +53,7 @@ class Listening:
 
     @property
     def exposure(self) -> str | None:
-        """What other machines could do or see. None if the server is protected."""
+        """A description of what other machines could do or see without protection. None if the server is protected."""
         if _is_loopback(self.host):
             return None
         if not self.needs_login:
@@ -59,13 +61,14 @@ class Listening:
         return None if self.uses_tls else "passwords would cross the network without TLS"
 
     def servers_of(self, user: str, password: str) -> Servers:
-        """The cluster and its registry with one person's credentials."""
+        """Return the connection settings for the cluster and its registry, with this user's credentials."""
         security = replace(self.servers.security, user=user, password=password)
         is_wanted = self.servers.registry and self.servers.registry_login  # a URL that the nodes name may lack TLS
         return replace(self.servers, security=security, registry_login=f"{user}:{password}" if is_wanted else "")
 
 
 def _is_in_the_clear(urls: str) -> bool:
+    """Return whether any of the URLs uses plain HTTP to a host other than loopback."""
     hosts = re.findall(r"http://(\[[^\]]*\]|[^:/,]*)", urls.lower())
     return not all(_is_loopback(host.strip("[]")) for host in hosts)
 

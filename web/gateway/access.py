@@ -13,7 +13,7 @@ PATH = r"(/[\w.~%+=,:@-]*)*"
 
 
 def checked_origin(given: str) -> str:
-    """An origin as browsers send it. Raises InvalidInput."""
+    """Validate a --cors-origin, and return it as browsers send it: in lower case, without a default port. Raises InvalidInput."""
     if not _is_url(given, f"{ORIGIN}/?"):
         raise InvalidInput(f"--cors-origin is {given!r}; expected one origin without a path, such as https://shop.example.com")
     origin = given.lower().removesuffix("/")
@@ -21,7 +21,7 @@ def checked_origin(given: str) -> str:
 
 
 def checked_url(given: str) -> str:
-    """A URL without a slash at its end. Raises InvalidInput."""
+    """Validate a --public-url, and return it without a trailing slash. Raises InvalidInput."""
     if not _is_url(given, ORIGIN + PATH):
         raise InvalidInput("--public-url must be a URL without a login or a query, such as https://example.com/kafka")
     return given.rstrip("/")
@@ -35,7 +35,10 @@ def _is_url(given: str, pattern: str) -> bool:
 
 
 def with_cors(app: ASGIApp, origins: list[str]) -> ASGIApp:
-    """CORS comes before the guard: a preflight request has no login, and a page must be able to read a refusal."""
+    """Wrap the application in CORS middleware that allows these origins, if there are any.
+
+    CORS comes before the guard: a preflight request has no login, and a page must be able to read a refusal.
+    """
     if not origins:
         return app
     return CORSMiddleware(

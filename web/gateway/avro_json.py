@@ -26,7 +26,7 @@ from quorumlog.registry.parsed import Effort, TooMuchWork
 NOT_FINITE = {"NaN": math.nan, "Infinity": math.inf, "-Infinity": -math.inf}
 LARGEST = {"float": 3.4028235e38, "double": sys.float_info.max}
 ROUNDING = {"double": 1, "float": 2}
-STEPS_PER_BYTE = 20  # of a value: without the names of branches, each level of unions can double the work
+STEPS_PER_BYTE = 20  # of a value: without branch names, each level of unions can double the work
 EXPONENT_MAX = 1_000
 AMOUNT = re.compile(r"-?[0-9]+\.[0-9]{2,}")  # as bytes, fewer than one in a million large decimals look like this
 SHOWN_MAX = 60
@@ -34,7 +34,10 @@ FLOAT, DOUBLE = struct.Struct("<f"), struct.Struct("<d")
 
 
 class AvroJson:
-    """For one schema. Both methods raise ValueError, and other errors of fastavro."""
+    """A converter between Avro's JSON encoding and its binary encoding, for one schema.
+
+    Both methods raise ValueError, and other errors of fastavro.
+    """
 
     def __init__(self, text: str, used: Mapping[str, str]) -> None:
         self._parsed = ParsedAvro(_without_logical_types(text), {name: _without_logical_types(one) for name, one in used.items()})
@@ -60,14 +63,17 @@ class AvroJson:
         return value
 
     def _defined(self, schema: Any) -> dict[str, Any]:
+        """Return the definition of a schema that may be given only by its name."""
         found: dict[str, Any] = self._parsed.names.get(schema, {"type": schema}) if isinstance(schema, str) else schema
         return found
 
     def _name(self, branch: Any) -> str:
+        """Return the name by which the JSON encoding selects this branch of a union."""
         defined = self._defined(branch)
         return str(defined["name"] if defined["type"] in ("record", "error", "enum", "fixed") else defined["type"])
 
     def _native(self, value: Any, schema: Any, effort: Effort) -> Any:
+        """Check a JSON value against the schema, and convert it to the value that fastavro writes."""
         effort.spend(1)
         if isinstance(schema, list):
             return self._branch(value, schema, effort)
@@ -113,6 +119,7 @@ class AvroJson:
         return made
 
     def _branch(self, value: Any, branches: list[Any], effort: Effort) -> tuple[str, Any]:
+        """Choose the branch of a union for a JSON value. Return the branch's name and the converted value."""
         named = {self._name(one): one for one in branches}
         if isinstance(value, dict) and len(value) == 1 and (name := next(iter(value))) in named:
             return name, self._native(value[name], named[name], effort)
@@ -125,7 +132,10 @@ class AvroJson:
         raise ValueError(problem)
 
     def _read(self, source: io.BytesIO, schema: Any) -> Any:
-        """fastavro's reader does not say whether a number has the branch int or long, float or double."""
+        """Decode one binary value to its JSON form.
+
+        fastavro's reader does not report whether a number has the branch int or long, float or double.
+        """
         if isinstance(schema, list):
             value = self._read(source, branch := _read_choice(source, schema))
             return None if value is None else {self._name(branch): value}
@@ -176,6 +186,7 @@ def _read_long(source: io.BytesIO) -> int:
 
 
 def _read_choice(source: io.BytesIO, choices: list[Any]) -> Any:
+    """Read an index, and return that branch of a union or symbol of an enum."""
     if not 0 <= (index := _read_long(source)) < len(choices):
         raise ValueError(f"a union or an enum has no index {index}")
     return choices[index]
@@ -202,13 +213,14 @@ def _shortest_float(data: bytes) -> float:
 def _without_logical_types(text: str) -> str:
     def plain(found: dict[str, Any]) -> dict[str, Any]:
         if isinstance(found.get("type"), str) and found.pop("logicalType", None) != "decimal":
-            found.pop("precision", None)  # it remains the sign of a decimal
+            found.pop("precision", None)  # a remaining precision identifies a decimal
         return found
 
     return json.dumps(json.loads(text, object_hook=plain))
 
 
 def _bytes(text: str, schema: dict[str, Any]) -> bytes:
+    """Convert a Latin-1 string to a `bytes` or `fixed` value, and check its size and precision."""
     if "precision" in schema and AMOUNT.fullmatch(text):
         raise ValueError(f"{_shown(text)} would be taken as the bytes of a decimal; write a number without quotation marks")
     made = text.encode("latin-1")
@@ -220,6 +232,7 @@ def _bytes(text: str, schema: dict[str, Any]) -> bytes:
 
 
 def _decimal(number: Decimal, schema: dict[str, Any]) -> bytes:
+    """Encode a number as the bytes of an Avro decimal. Raises ValueError if it would be rounded or is too large."""
     precision, scale = schema["precision"], schema.get("scale", 0)
     if max(abs(number.adjusted()), scale) < EXPONENT_MAX:
         unscaled = Fraction(number) * 10**scale
@@ -229,6 +242,7 @@ def _decimal(number: Decimal, schema: dict[str, Any]) -> bytes:
 
 
 def _shown(value: Any) -> str:
+    """Return a short description of a JSON value for an error message."""
     if isinstance(value, dict | list):
         return "an object" if isinstance(value, dict) else "an array"
     return (str(value) if isinstance(value, Decimal) else json.dumps(value))[:SHOWN_MAX]

@@ -32,7 +32,7 @@ from .slots import Requests, Slots
 
 TIMEOUT_S = 10.0
 CALLERS_MAX = 100
-TOKENS_MAX = 1_000  # whose users are remembered
+TOKENS_MAX = 1_000  # tokens whose users are cached
 IDLE_S = 300.0
 VERIFIED_S = 10.0
 INSTANCES_MAX, INSTANCES_OF_USER_MAX = 200, 50
@@ -41,7 +41,7 @@ TOPIC_NAME = "[A-Za-z0-9._-]{1,249}"
 
 
 class Caller(Login):
-    """One login; or everybody, if the cluster has no logins. Owned by `Callers`."""
+    """The clients and caches of one login, or of everybody if the cluster has no logins. Owned by `Callers`."""
 
     def __init__(self, servers: Servers, instances: Slots, reads: Slots) -> None:
         super().__init__(servers, _admin)
@@ -58,17 +58,20 @@ class Caller(Login):
 
     @property
     def is_trusted(self) -> bool:
-        """Whether `verify` would return at once."""
+        """Whether the login is active and was verified recently, so that `verify` would return at once."""
         return not self.is_ended and self.is_verified(VERIFIED_S)
 
     def verify(self) -> None:
-        """Raises HttpError if the login has ended, and AdminError if the cluster cannot confirm it."""
+        """Check that the login is still valid.
+
+        Raises HttpError if it has ended, and AdminError if the cluster cannot confirm it.
+        """
         self.verify_credentials(VERIFIED_S)
         if self.is_ended:
             raise Rejected(Code.RETRIABLE, "the gateway has closed the clients of this login; try again")
 
     def _log_in(self) -> None:
-        """A refused token ends the login only if the user has brought no other."""
+        """Log in to the cluster. If a token is refused, try the user's other tokens before failing."""
         if isinstance(tokens := self.admin.servers.security.tokens, GivenTokens):
             for _ in range(GIVEN_MAX):
                 tried = tokens.held
@@ -93,14 +96,17 @@ class Caller(Login):
 
 @dataclass(frozen=True, slots=True)
 class Call:
-    """One request. It must not outlast its own token, although its caller may have a newer one."""
+    """The caller and the bearer token of one request.
+
+    The request must not outlast its own token, although its caller may have a newer one.
+    """
 
     caller: Caller
     token: Token | None
     verify_token: Callable[[Token], object]
 
     def verify(self) -> None:
-        """As `Caller.verify`."""
+        """Check that the request's token and the caller's login are still valid. Raises HttpError and AdminError."""
         if self.token is not None:
             check_unexpired(self.token)
             self.verify_token(self.token)
@@ -108,6 +114,7 @@ class Call:
 
 
 def place_in(topic: Topic, partition: int) -> TopicPartition:
+    """Return the topic's partition with this number. Raises Rejected if there is none."""
     try:
         return topic.places([partition])[0]
     except NotFound as error:
@@ -115,7 +122,7 @@ def place_in(topic: Topic, partition: int) -> TopicPartition:
 
 
 class Callers:
-    """Owned by the gateway. Passwords stay in its memory while they are in use."""
+    """The gateway's active callers, by their credentials. Passwords stay in memory while they are in use."""
 
     def __init__(self, settings: Listening) -> None:
         self._settings = settings
@@ -130,7 +137,7 @@ class Callers:
 
     @contextlib.asynccontextmanager
     async def calling(self, authorization: str) -> AsyncIterator[Call]:
-        """For the time of one request. Raises HttpError and AdminError."""
+        """Authenticate an Authorization header, and provide its `Call` for one request. Raises HttpError and AdminError."""
         given = read_authorization(authorization) if self._settings.needs_login else None
         token = given if isinstance(given, Token) else None
         login = Credentials(await self._user_of(given)) if isinstance(given, Token) else given
@@ -152,7 +159,10 @@ class Callers:
             return await to_thread.run_sync(self._admit, login, token)
 
     async def _user_of(self, token: Token) -> str:
-        """A token that was valid before is verified again without waiting for the logins of strangers."""
+        """Return the user of a bearer token, as the cluster reports it.
+
+        A token that was valid before is verified again without waiting behind new logins.
+        """
         if (user := self._users.peek(token.text, VERIFIED_S)) is not None:
             return str(user)
         user = self._users.peek(token.text, math.inf)
@@ -160,6 +170,8 @@ class Callers:
             return await to_thread.run_sync(lambda: self._verified_user(token, is_new=not user))
 
     def _verified_user(self, token: Token, *, is_new: bool = False) -> str:
+        """Ask the cluster which user the token belongs to, unless a recent answer is cached."""
+
         def request() -> str:
             with self._logins.admitted() if is_new else contextlib.nullcontext(), _admin(self._servers_with(token)) as admin:
                 return user_of(admin)
@@ -167,7 +179,10 @@ class Callers:
         return self._users(token.text, VERIFIED_S, request)
 
     def _servers_with(self, token: Token, user: str = "") -> Servers:
-        """With the nodes that callers have learned of: a new token comes also if the configured ones are down."""
+        """Return the connection settings for logging in with this token.
+
+        They include the nodes that other callers know, so a new token works even if the configured nodes are down.
+        """
         known = [self._settings.servers, *(one.servers for one in self._callers.copy().values())]
         servers = known[0].at(dict.fromkeys(address for one in known for address in one.addresses.split(",")))
         security = replace(servers.security, mechanism=OAUTHBEARER, user=user, password="", tokens=GivenTokens(token))
@@ -183,6 +198,7 @@ class Callers:
         return replace(servers, security=replace(servers.security, tokens=tokens))
 
     def _take(self, login: Credentials | None, new: Caller | None = None) -> Caller | None:
+        """Return the caller of a login and count one more request for it. If there is none, register `new`, or return None."""
         with self._lock:
             if login in self._callers and self._callers[login].is_ended:
                 self._ended.append(self._callers.pop(login))
@@ -194,7 +210,7 @@ class Callers:
             return caller
 
     def _admit(self, login: Credentials | None, token: Token | None) -> Caller:
-        """A login that the cluster refuses takes no slot."""
+        """Create and verify the caller of a new login, and count one request for it. A refused login takes no slot."""
         with self._logins.admitted():
             if (known := self._take(login)) is not None:
                 return known
@@ -202,10 +218,11 @@ class Callers:
             new.verify()
             for other in [one for key, one in self._callers.copy().items() if key and key.password and key.user == new.user]:
                 with contextlib.suppress(HttpError, AdminError):
-                    other.verify_credentials(0)  # with a former password, its instances must leave their groups
+                    other.verify_credentials(0)  # if its password has changed, its instances must leave their groups
             return self._take(login, new) or new
 
     def _make_room(self) -> None:
+        """Evict the least recently used idle caller if the limit is reached. Raises Rejected if all callers are busy."""
         if len(self._callers) >= CALLERS_MAX:
             unused = [login for login, one in self._callers.items() if one.is_unused]
             if not unused:
@@ -213,7 +230,7 @@ class Callers:
             self._ended.append(self._callers.pop(min(unused, key=lambda login: self._callers[login].used_s)))
 
     def close_ended(self) -> None:
-        """Those that are idle, were displaced, or whose password is no longer valid."""
+        """Close the callers that are idle, were evicted, or whose password is no longer valid, once they have no requests."""
         with self._lock:
             for login, one in list(self._callers.items()):
                 if one.is_ended or (one.is_unused and time.monotonic() - one.used_s > IDLE_S):
@@ -224,7 +241,7 @@ class Callers:
             one.close()
 
     def end_all(self) -> None:
-        """Polls and streams notice it within a second."""
+        """Mark all callers as ended. Polls and streams notice it within a second."""
         for one in self._callers.copy().values():
             one.is_ended = True
 

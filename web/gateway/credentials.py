@@ -17,14 +17,14 @@ LIFETIME_S_MAX = 365 * 86_400  # librdkafka counts microseconds in 64 bits
 
 @dataclass(frozen=True, slots=True)
 class Credentials:
-    """Without a password, they stand for all verified tokens of the user."""
+    """A user name and its password. Without a password, they represent all verified tokens of the user."""
 
     user: str
     password: str | None = field(default=None, repr=False)
 
 
 def read_authorization(header: str) -> Credentials | Token:
-    """Raises Rejected."""
+    """Parse an Authorization header into Basic credentials or a bearer token. Raises Rejected."""
     scheme, _, encoded = header.partition(" ")
     if scheme.lower() == "bearer":
         return _token(encoded.strip())
@@ -38,6 +38,7 @@ def read_authorization(header: str) -> Credentials | Token:
 
 
 def _token(text: str) -> Token:
+    """Read the expiry of a JWT, without verifying its signature. Raises Rejected if it is malformed or expired."""
     claims = found[1] if (found := JWT.fullmatch(text)) else ""
     try:
         expires_at = float(json.loads(base64.urlsafe_b64decode(claims + "=="))["exp"])

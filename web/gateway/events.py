@@ -1,4 +1,4 @@
-"""CloudEvents 1.0, from the binding for HTTP to that for Kafka. The body, and so the mode, stays as it is."""
+"""Converts CloudEvents 1.0 from the HTTP binding to the Kafka binding. The body, and so the content mode, is unchanged."""
 
 import codecs
 import datetime
@@ -21,7 +21,10 @@ TIME = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?(Z|[+-]\d\d:\d\d)")
 
 
 def read_event(media_type: str, headers: Headers, body: bytes) -> tuple[bytes | None, list[tuple[str, bytes]]]:
-    """The key that `partitionkey` names, and the headers of the record. Nothing if the request is no event."""
+    """Return the record key (from `partitionkey`) and the record headers of the CloudEvent in a request.
+
+    Returns (None, []) if the request is not a CloudEvent.
+    """
     if media_type == STRUCTURED:
         attributes, kept = _structured(body), {}
     elif media_type.startswith("application/cloudevents"):
@@ -37,6 +40,7 @@ def read_event(media_type: str, headers: Headers, body: bytes) -> tuple[bytes | 
 
 
 def _structured(body: bytes) -> dict[str, Any]:
+    """Return the attributes of a CloudEvent in structured mode, from its JSON body."""
     if body.startswith((codecs.BOM_UTF8, codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):  # it would be stored, and stop consumers
         raise Rejected(400, "the CloudEvent begins with a byte order mark; save it as UTF-8 without one")
     try:
@@ -50,6 +54,7 @@ def _structured(body: bytes) -> dict[str, Any]:
 
 
 def _binary(headers: Headers) -> dict[str, Any]:
+    """Return the attributes of a CloudEvent in binary mode, from the `ce-*` headers."""
     found = {}
     for name, value in headers.items():
         if name.startswith("ce-"):
@@ -63,11 +68,12 @@ def _binary(headers: Headers) -> dict[str, Any]:
 
 
 def unquoted(value: str) -> str:
-    """The value of a header can be a quoted string."""
+    """Remove the quotation marks and escapes from a header value, if it is a quoted string."""
     return re.sub(r"\\(.)", r"\1", value[1:-1]) if re.fullmatch(r'"([^"\\]|\\.)*"', value) else value
 
 
 def _check(attributes: Mapping[str, Any]) -> None:
+    """Raise Rejected unless the attributes are those of a valid CloudEvent."""
     for name in REQUIRED:
         if not isinstance(attributes.get(name), str) or not attributes[name]:
             raise Rejected(400, f"a CloudEvent needs the attribute {name}, as a text")

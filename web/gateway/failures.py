@@ -22,7 +22,10 @@ BASIC, BEARER = 'Basic realm="quorumlog", charset="UTF-8"', 'Bearer realm="quoru
 
 
 class Code(IntEnum):
-    """The first three digits are the HTTP status. Other errors have their status as their code."""
+    """The gateway's error codes.
+
+    The first three digits are the HTTP status, except that RETRIABLE has 503. Other errors have their status as their code.
+    """
 
     LOGIN = 40101
     NOT_PERMITTED = 40301
@@ -46,24 +49,30 @@ class Code(IntEnum):
 
 
 class Failure(msgspec.Struct):
-    """The body of each error."""
+    """The body of an error response."""
 
     error_code: int
     message: str
 
 
 class Rejected(HttpError):
+    """An HTTP error with its REST Proxy error code, its body and its response headers."""
+
     def __init__(self, code: int, message: str, headers: Mapping[str, str] | None = None) -> None:
         super().__init__(503 if code == Code.RETRIABLE else int(str(code)[:3]), message)
         self.failure = Failure(code, message[:MESSAGE_MAX].encode(errors="backslashreplace").decode())
         self.headers = headers or HEADERS.get(self.status)
 
     def event(self) -> bytes:
+        """Return the error as a server-sent event of the type `failure`."""
         return b"event: failure\ndata: %s\n\n" % msgspec.json.encode(self.failure)
 
 
 async def response_to(request: Request, error: Exception) -> Response:
-    """A browser that reconnects to a stream gives up for good at any status but 200."""
+    """Return the HTTP response for an error.
+
+    A client that reconnects to a stream gets a temporary error as an event, because a browser gives up at any status but 200.
+    """
     rejected = rejection(error)
     if rejected.status == 405 and (topic := request.path_params.get("topic")):
         path = f"/topics/{topic}"
@@ -81,6 +90,7 @@ async def response_to(request: Request, error: Exception) -> Response:
 
 
 def rejection(error: Exception) -> Rejected:
+    """Convert any exception to the `Rejected` that the client gets."""
     match error:
         case Rejected():
             return error

@@ -31,7 +31,10 @@ class Header(msgspec.Struct, forbid_unknown_fields=True):
 
 
 class Record(msgspec.Struct, omit_defaults=True):
-    """`timestamp` is in milliseconds since 1970. A record with `error` does not have the format, and is shown as binary."""
+    """A record as the gateway returns it.
+
+    `timestamp` is in milliseconds since 1970. A record with `error` does not have the format, and is shown as binary.
+    """
 
     topic: str
     key: Any
@@ -49,7 +52,9 @@ Show = Callable[[Message], Record]
 def shown(
     message: Message, form: Format, schemas: Schemas, undecodable: Undecodable | None = None, *, of_instance: bool = False
 ) -> Record:
-    """Raises Rejected for a record that does not have this format, unless it may be shown as binary.
+    """Convert a Kafka message to a `Record` with its key and value in the requested format.
+
+    Raises Rejected for a record that does not have this format, unless `undecodable` allows showing it as binary.
 
     The format json shows a text key as a string, except for an instance: REST Proxy v2 requires JSON.
     """
@@ -93,24 +98,25 @@ def _converted(message: Message, form: Format, schemas: Schemas, *, text_keys: b
 
 
 def size_of(message: Message) -> int:
+    """Return the bytes that a record counts against the size limit of a response."""
     headers = sum(len(name) + len(value or b"") for name, value in headers_or_mark(message) or ())
     return RECORD_BYTES + len(message.key() or b"") + len(message) + headers
 
 
 def in_utf8(text: bytes) -> bytes:
-    """A file as Windows saves it, without its byte order mark. Raises ValueError."""
+    """Return the text as UTF-8 without a byte order mark. UTF-16 with such a mark is converted. Raises ValueError."""
     if text.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
         return text.decode("utf-16").encode()
     return text.removeprefix(codecs.BOM_UTF8)
 
 
 def compact(text: bytes | bytearray) -> bytes:
-    """JSON without blanks. Raises ValueError."""
+    """Validate JSON, and return it without whitespace. Raises ValueError."""
     return unmasked(masked(text))
 
 
 def masked(text: bytes | bytearray) -> bytes:
-    """JSON without blanks, for msgspec's decoder. Raises ValueError.
+    """Return JSON without whitespace and with unpaired surrogates masked, for msgspec's decoder. Raises ValueError.
 
     RFC 8259 allows the escape of an unpaired surrogate, but msgspec refuses it. With MASK in place of its backslash, it passes
     as part of a `Raw`, and is refused as part of a `str`.
@@ -125,11 +131,12 @@ def masked(text: bytes | bytearray) -> bytes:
 
 
 def unmasked(text: bytes) -> bytes:
+    """Restore the escapes that `masked` has replaced."""
     return text.replace(MASK, b"\\")
 
 
 def as_key(text: bytes) -> bytes:
-    """A key must have the same bytes, whichever characters its client escapes. Raises ValueError."""
+    """Normalize the escapes in a JSON key, so that equal keys have equal bytes whichever client sends them. Raises ValueError."""
     try:
         return compact(exact.dumps(exact.loads(text)).encode(errors="backslashreplace")) if b"\\" in text else text
     except RecursionError:

@@ -20,13 +20,16 @@ from .slots import REQUESTS_MAX
 CONNECTIONS_MAX = 2 * REQUESTS_MAX  # the others are idle, get a refusal, or check the health
 DISCARD_S = 1.0
 BODY_BYTES_MAX = 8 << 20
-OTHER_BODY_BYTES_MAX = 256 << 10  # of a request that does not produce: a stream holds its body without end
+OTHER_BODY_BYTES_MAX = 256 << 10  # of a request that does not produce: a stream keeps its body indefinitely
 BODIES_BYTES_MAX, BODIES_OF_USER_BYTES_MAX = 128 << 20, 32 << 20  # of the requests in progress
 WITHOUT_LOGIN = ("/healthz", "/openapi.json")
 
 
 class GatewayGuard(Guard):
-    """A route finds `call` and `body` in the state of its request."""
+    """Middleware that authenticates each request and reads its body, within size limits.
+
+    A route finds `call` and `body` in the state of its request.
+    """
 
     program = "gateway"
     refusals = (HttpError, AdminError)
@@ -75,6 +78,7 @@ class GatewayGuard(Guard):
             self._held -= Counter({user: len(body)})
 
     def _check_held(self, user: str | None) -> None:
+        """Raise Rejected if the bodies in memory exceed the limit of this user or of the gateway."""
         if user is not None and self._held[user] > BODIES_OF_USER_BYTES_MAX:
             raise Rejected(429, f"the requests of user {user!r} in progress have more than {BODIES_OF_USER_BYTES_MAX} bytes")
         if self._held.total() > BODIES_BYTES_MAX:
@@ -82,7 +86,10 @@ class GatewayGuard(Guard):
 
 
 async def _discard_body(request: Request) -> None:
-    """If a connection is closed with unread bytes, it is reset, and the client can lose the response."""
+    """Read and discard the request's body, for at most DISCARD_S.
+
+    If a connection is closed with unread bytes, it is reset, and the client can lose the response.
+    """
     with anyio.move_on_after(DISCARD_S):
         async for _ in request.stream():
             pass

@@ -29,7 +29,7 @@ REUSED = "this Idempotency-Key was used with another body or record key; send a 
 
 
 class Keyed(NamedTuple):
-    """A record with an Idempotency-Key."""
+    """The identity of a record with an Idempotency-Key: the key, its user's scope, and the digest of the record."""
 
     event_id: bytes
     scope: bytes | None
@@ -41,13 +41,18 @@ class Keyed(NamedTuple):
 
 
 class Original(NamedTuple):
+    """The first record that was stored with an Idempotency-Key."""
+
     digest: bytes
     stored_at: float  # Unix time
     place: tuple[int, int]  # partition and offset
 
 
 class Originals:
-    """Owned by a caller. Both checks raise Rejected if the original has another digest than the record."""
+    """Detects that one caller reuses an Idempotency-Key for a different record.
+
+    Both checks raise Rejected if the original has another digest than the record.
+    """
 
     def __init__(self, admin: Admin) -> None:
         self._admin = admin
@@ -55,7 +60,9 @@ class Originals:
         self._remembered: dict[tuple[object, bytes], Original] = {}  # by topic id and event id
 
     async def scope(self) -> bytes | None:
-        """None without logins, or below the level. Raises AdminError.
+        """Return the scope that separates this user's event ids from those of other users.
+
+        Returns None without logins, or if the cluster's level does not support scopes. Raises AdminError.
 
         A low level is not cached: after another gateway has sent a scope, a retry without one would be stored again.
         """
@@ -67,12 +74,12 @@ class Originals:
         return scope
 
     def _request_scope(self) -> bytes:
-        """The same for a user's password and for each of its tokens."""
+        """Ask the cluster for the user's name, and hash it. The result is the same for a password and for each token."""
         user = self._admin.transport.persist(lambda: user_of(self._admin))
         return hashlib.sha256(user.encode()).hexdigest()[:SCOPE_LENGTH].encode()
 
     def check_remembered(self, target: Target, record: Keyed) -> None:
-        """Before the record is sent."""
+        """Raise Rejected if the key is remembered with another digest. Called before the record is sent."""
         if (original := self._remembered.get(name := (target.topic.id, record.event_id))) is None:
             return
         if time.time() - original.stored_at > target.window_s:
@@ -81,7 +88,11 @@ class Originals:
             raise Rejected(Code.KEY_REUSED, REUSED)
 
     async def check_stored(self, target: Target, record: Keyed, acknowledged: Message) -> None:
-        """Raises AdminError only if the topic has dropped the record, and its original cannot be read now."""
+        """Compare an acknowledged record with the original of its key, and remember the original.
+
+        Raises Rejected if they differ. Raises AdminError only if the topic has dropped the record, and its original cannot be
+        read now.
+        """
         name, place = (target.topic.id, record.event_id), (acknowledged.partition() or 0, acknowledged.offset() or 0)
         is_repeat, original = _is_repeat(target, record, acknowledged), self._remembered.get(name)
         if is_repeat is not False and (original is None or original.place != place):
@@ -101,7 +112,7 @@ class Originals:
             raise Rejected(Code.KEY_REUSED, REUSED)
 
     def _read(self, topic: str, place: tuple[int, int], event_id: bytes) -> Original | None:
-        """None if it is deleted or delayed, or if the caller may not read it."""
+        """Read the original record from the log. Return None if it is deleted or delayed, or if the caller may not read it."""
         try:
             may_read = self._readable(topic, TOPIC_AGE_S, lambda: self._may_read(topic))
             stored = record_at(self._admin, TopicPartition(topic, place[0]), place[1]) if may_read else None
@@ -114,7 +125,7 @@ class Originals:
         return Original(digest_of(stored.key, stored.value), min(stored.timestamp / 1000, time.time()), place)
 
     def _may_read(self, topic: str) -> bool:
-        """A refused fetch for each record would fill the audit log."""
+        """Return whether the caller may read the topic. Without this check, refused fetches would fill the audit log."""
         try:
             check_topics(self._admin, [topic], Operation.READ)
         except AdminError as error:
@@ -125,12 +136,12 @@ class Originals:
 
 
 def _is_repeat(target: Target, record: Keyed, acknowledged: Message) -> bool | None:
-    """None if the acknowledgment does not show it."""
+    """Return whether the topic dropped the record as a duplicate, or None if the acknowledgment does not show it."""
     if record.scope is None or (target.settings or {}).get("message.timestamp.type") == "LogAppendTime":
         return None
     return acknowledged.timestamp()[0] == TIMESTAMP_LOG_APPEND_TIME
 
 
 def digest_of(key: bytes | None, value: bytes | None) -> bytes:
-    """Without headers, because a retry may have another trace id."""
+    """Return a hash of a record's key and value. Headers are left out, because a retry may have another trace id."""
     return hashlib.sha256(b"".join(b"-" if one is None else b"%d:%s" % (len(one), one) for one in (key, value))).digest()

@@ -1,4 +1,4 @@
-"""Consumer instances of REST Proxy v2: their life, and the turns that requests take at their consumers."""
+"""Consumer instances of REST Proxy v2: their lifetime, and the lock with which requests share a consumer."""
 
 import contextlib
 import logging
@@ -32,7 +32,10 @@ log = logging.getLogger(__name__)
 
 @dataclass(frozen=True, slots=True)
 class InstanceOptions:
-    """A request for records waits `timeout_s` for `bytes_min`. `settings` are those of librdkafka."""
+    """The options of a consumer instance.
+
+    A request for records waits `timeout_s` for `bytes_min`. `settings` are those of librdkafka.
+    """
 
     form: Format
     timeout_s: float
@@ -41,7 +44,10 @@ class InstanceOptions:
 
 
 class Instance:
-    """Its thread tends the consumer, and closes it when the instance is deleted or idle."""
+    """A consumer instance of REST Proxy v2.
+
+    Its thread polls the consumer between requests, and closes it when the instance is deleted or idle.
+    """
 
     def __init__(self, admin: Admin, options: InstanceOptions, on_closed: Callable[[], None]) -> None:
         self.options = options
@@ -57,7 +63,7 @@ class Instance:
 
     @contextlib.contextmanager
     def member(self) -> Iterator[Member]:
-        """For one short step of a request. Raises Rejected and AdminError."""
+        """Lock the instance's consumer and provide it, for one short step of a request. Raises Rejected and AdminError."""
         if not self._turn.acquire(timeout=TURN_S):
             raise Rejected(Code.RETRIABLE, f"another request has used this instance for {TURN_S:g} s")
         try:
@@ -88,7 +94,10 @@ class Instance:
             raise Rejected(Code.ILLEGAL_STATE, ONE_WAY)
 
     def await_start(self) -> None:
-        """Once after a subscription, an assignment or a seek, so that the first response is empty only if the log is."""
+        """Wait up to START_S for the first record or the ends of all partitions, after a subscription, an assignment or a seek.
+
+        Otherwise the first response could be empty although the log has records.
+        """
         deadline_s = time.monotonic() + START_S
         while True:
             with self.member() as member:
@@ -98,13 +107,17 @@ class Instance:
                 member.fetch(FETCH_S)
 
     def await_partitions(self) -> None:
+        """Wait for the group's assignment, unless the instance already has partitions."""
         with self.member() as member:
             if member.assigned:
                 return
         self.await_start()
 
     def await_records(self, bytes_min: int, bytes_max: int) -> bool:
-        """One short wait. True if there are enough records, and no more arrive at once."""
+        """Fetch once, briefly, and return whether the response should be sent now.
+
+        That is so after a failure, at `bytes_max`, or if `bytes_min` is reached and no more records arrive at once.
+        """
         with self.member() as member:
             if member.size >= bytes_max or member.has_failed:
                 return True
@@ -114,7 +127,10 @@ class Instance:
             return not member.fetch(0)
 
     def deliver(self, bytes_max: int, show: Show) -> list[Record]:
-        """librdkafka reports a missing permission only once. From then on, the cluster is asked before each empty response."""
+        """Remove up to `bytes_max` of the buffered records, and return them converted by `show`.
+
+        librdkafka reports a missing permission only once. From then on, the cluster is asked before each empty response.
+        """
         with self.member() as member:
             try:
                 records = member.deliver(bytes_max, show)
@@ -129,6 +145,7 @@ class Instance:
             return records
 
     def end(self) -> None:
+        """Signal the instance's thread to close the consumer."""
         self._ended.set()
 
     def join(self) -> None:
@@ -154,13 +171,14 @@ class Instance:
                 self._on_closed()
 
     def _renew_token(self) -> None:
-        """The consumer needs a token also between requests. The next request reports a failure."""
+        """Refresh the OAuth token, which the consumer also needs between requests. The next request reports a failure."""
         if (tokens := self._admin.servers.security.tokens) is not None and time.monotonic() - self._renewed_s > RETRY_S:
             with contextlib.suppress(TokenError):
                 tokens.token()
             self._renewed_s = time.monotonic()
 
     def _tend(self) -> None:
+        """Update the topics of a pattern subscription if that is due, and poll the consumer."""
         if (matches := self._matches) is not None and time.monotonic() - self._matched_s > PATTERN_AGE_S:
             with contextlib.suppress(AdminError):  # the topics stay as they are until the cluster responds
                 topics = self._matching(matches)
@@ -172,7 +190,7 @@ class Instance:
 
 
 class Instances:
-    """Those of one caller. Other callers do not see them, and can use the same names."""
+    """The consumer instances of one caller. Other callers do not see them, and can use the same names."""
 
     def __init__(self, admin: Admin, slots: Slots, user: str | None) -> None:
         self._admin, self._slots, self._user = admin, slots, user

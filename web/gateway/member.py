@@ -36,7 +36,10 @@ Partitions = Sequence[confluent_kafka.TopicPartition]
 
 
 class Member:
-    """Owned by an instance, which lets one thread use it at a time. Methods raise KafkaException."""
+    """A Kafka consumer with a buffer of fetched records that the HTTP client has not received yet.
+
+    Owned by an instance, which lets one thread use it at a time. Methods raise KafkaException.
+    """
 
     def __init__(self, servers: Servers, settings: Mapping[str, Any]) -> None:
         self._servers = servers
@@ -44,14 +47,15 @@ class Member:
         self.commits_itself = bool(settings["enable.auto.commit"])
         self.topics: list[str] = []
         self.assigned: list[TopicPartition] = []
-        self.is_starting = False  # since the client has chosen what to read, neither a record nor all ends have arrived
+        self.is_starting = False  # from a subscription, assignment or seek until a record, an error or all ends arrive
         self._unheard = set[TopicPartition]()  # assigned partitions that have not reported their end
         self._is_revocable = False  # the group has made an assignment
-        self.size = 0  # of the records that wait
+        self.size = 0  # bytes of the buffered records
         self._waiting = deque[Message]()
-        self._next: dict[TopicPartition, int] = {}  # the offsets to deliver, as far as they are known
-        self._ends: dict[TopicPartition, int] = {}  # that were reached behind records which may still wait
-        self._uncommitted = set[TopicPartition]()  # partitions with delivered records
+        self._next: dict[TopicPartition, int] = {}  # the next offset to deliver, where it is known
+        # Log ends that the consumer has reached; records before them may still be buffered.
+        self._ends: dict[TopicPartition, int] = {}
+        self._uncommitted = set[TopicPartition]()  # partitions whose delivered records are not committed
         self._problem: Exception | None = None
         self._paused: Partitions = []
         self._polled_s = time.monotonic()
@@ -70,7 +74,7 @@ class Member:
             self._leave()
 
     def _leave(self) -> None:
-        """The revocation is awaited: later, it would end an assignment that the client has made since."""
+        """Unsubscribe, and wait for the revocation. A later revocation would end an assignment that the client has made since."""
         self._consumer.unsubscribe()
         deadline_s = time.monotonic() + LEAVE_S
         while self._is_revocable and time.monotonic() < deadline_s:
@@ -82,7 +86,7 @@ class Member:
         self.is_starting, self._problem = bool(self.assigned), None
 
     def _read(self, places: Iterable[TopicPartition]) -> None:
-        """Partitions that the member already had continue where they were."""
+        """Assign the consumer to these partitions, and drop the buffer. Partitions that it already had keep their positions."""
         self._drop_waiting()
         self._unheard = set(places)
         self.assigned = sorted(self._unheard)
@@ -90,7 +94,10 @@ class Member:
         self._consumer.assign([confluent_kafka.TopicPartition(*one, self._next.get(one, OFFSET_STORED)) for one in self.assigned])
 
     def seek(self, offsets: Mapping[TopicPartition, int]) -> None:
-        """By a new assignment: librdkafka refuses to seek before it has begun to fetch."""
+        """Continue reading at these offsets.
+
+        This assigns the partitions again: librdkafka cannot seek before it has begun to fetch.
+        """
         self.check_assigned(offsets)
         self._next |= offsets
         self.assign(self.assigned)
@@ -124,7 +131,10 @@ class Member:
             self._paused = []
 
     def tend(self) -> None:
-        """Poll, also if there is no room for records. A pause discards what librdkafka has prefetched, so it comes late."""
+        """Poll the consumer between requests, so that it takes part in rebalances even if the buffer is full.
+
+        A full buffer pauses the partitions, but only after UNPOLLED_S: a pause discards what librdkafka has prefetched.
+        """
         if self.size >= RESPONSE_BYTES_MAX and not self._paused:
             if time.monotonic() - self._polled_s < UNPOLLED_S:
                 return
@@ -133,7 +143,10 @@ class Member:
         self.fetch(0)
 
     def fetch(self, timeout_s: float) -> bool:
-        """Whether records have arrived. `consume` waits until it has its whole number, so only the first one is waited for."""
+        """Poll the consumer into the buffer, and return whether any record or event arrived.
+
+        `consume` waits until it has the whole requested number, so only the first message is waited for.
+        """
         if self.size < RESPONSE_BYTES_MAX:
             self._resume()
         found = self._consumer.consume(BATCH_MAX, 0) or self._consumer.consume(1, timeout_s)
@@ -155,7 +168,10 @@ class Member:
         return bool(found)
 
     def _pass_gaps(self) -> None:
-        """A log can end with offsets that have no record, such as markers and duplicates. A commit includes them."""
+        """Advance the positions to the known log ends once the buffer is empty.
+
+        A log can end with offsets that have no record, such as markers and duplicates. A commit includes them.
+        """
         if not self._waiting:
             self._next |= {place: max(end, self._next[place]) for place, end in self._ends.items() if place in self._next}
             self._ends.clear()
@@ -174,7 +190,10 @@ class Member:
         return clients.failure(error, self._servers)
 
     def deliver(self, bytes_max: int, show: Show) -> list[Record]:
-        """At least one record, if one waits. A record that cannot be shown stays the first, and fails the next request."""
+        """Remove up to `bytes_max` of the buffered records, but at least one, and return them converted by `show`.
+
+        A record that cannot be converted stays first in the buffer, and fails the next request.
+        """
         if not self._waiting and self._problem is not None:
             problem, self._problem = self._problem, None
             raise problem
@@ -194,11 +213,11 @@ class Member:
         return records
 
     def positions(self) -> Partitions:
-        """Behind the delivered records."""
+        """Return the next offset to deliver for each assigned partition where it is known."""
         return [confluent_kafka.TopicPartition(*place, self._next[place]) for place in self.assigned if place in self._next]
 
     def confirm(self) -> None:
-        """The client has what was delivered, so an automatic commit may include it."""
+        """Store the offsets of the delivered records for the next automatic commit, now that the client has received them."""
         if positions := self.positions():
             with contextlib.suppress(KafkaException):  # a rebalance has begun; the next request stores them
                 self._consumer.store_offsets(offsets=list(positions))
@@ -206,7 +225,10 @@ class Member:
                     self._uncommitted.clear()
 
     def commit_delivered(self) -> Partitions:
-        """Raises Rejected if some are of a partition that is no longer assigned: once, or until the rebalance has ended."""
+        """Commit the offsets after all delivered records, and return them.
+
+        Raises Rejected if some records are from a partition that is no longer assigned: once, or until the rebalance has ended.
+        """
         self.commit(positions := self.positions())
         if not (lost := self._uncommitted - set(self.assigned)):
             return positions

@@ -18,7 +18,7 @@ TEXT = re.compile(r"(?:([0-9a-f]{8})/)?([0-9]{1,9}:[0-9]{1,18}(?:,[0-9]{1,9}:[0-
 
 
 def parsed(text: str, name: str) -> dict[int, StoredPosition]:
-    """By partition. `name` is that of the header or parameter. Raises Rejected."""
+    """Parse a position string into a position for each partition. Raises Rejected, which cites the header or parameter `name`."""
     if not (parts := TEXT.fullmatch(text)):
         raise Rejected(400, f"{name} is no position of this gateway, such as 5f3a09c1/0:17,1:4")
     found: dict[int, StoredPosition] = {}
@@ -28,15 +28,20 @@ def parsed(text: str, name: str) -> dict[int, StoredPosition]:
 
 
 def head_of(position: StoredPosition) -> bytes:
+    """Return the prefix of a position string: the start of the topic id, and a slash."""
     return f"{position.topic_id[:8]}/".encode()
 
 
 def part_of(number: int, offset: int, epoch: int | None) -> bytes:
+    """Return one partition's part of a position string: its leader epoch, if known, and its offset."""
     return b"%d:%d" % (number, offset) if epoch is None or epoch < 0 else b"%d:%d,%d:%d" % (number, epoch, number, offset)
 
 
 def confirmed(admin: Admin, topic: str, positions: Mapping[int, StoredPosition]) -> dict[int, StoredPosition]:
-    """As `resume`. Raises Rejected if the client would miss records, and AdminError."""
+    """Check the positions against the topic's current logs, and return them as `resume` completes them.
+
+    Raises Rejected if the client would miss records, and AdminError.
+    """
     found, errors = partly(lambda: resume(admin, topic, positions))
     for error in errors.values():
         if isinstance(error, Diverged):

@@ -1,4 +1,4 @@
-"""The producers of one caller. The event loop takes their acknowledgments: a thread would wait for the GIL for each record."""
+"""The producers of one caller. The event loop polls their acknowledgments: a thread would wait for the GIL for each record."""
 
 import asyncio
 import contextlib
@@ -53,7 +53,7 @@ Outcome = Message | AdminError
 
 @dataclass(frozen=True, slots=True)
 class Target:
-    """`settings` is None if the caller may not describe them."""
+    """A topic to produce to, with its settings. `settings` is None if the caller may not describe them."""
 
     topic: Topic
     settings: dict[str, str] | None
@@ -64,17 +64,21 @@ class Target:
 
     @property
     def window_s(self) -> float:
+        """The topic's deduplication window; 0 if it has none, or if its settings are hidden."""
         return int((self.settings or {}).get(WINDOW, 0)) / 1000
 
     @property
     def batch_size(self) -> int:
-        """One of three, so that a caller has few producers."""
+        """The producer's batch size in bytes that fits the topic's limit.
+
+        It is one of three values, so a caller has few producers.
+        """
         fitting = clients.batch_size(None if self.settings is None else int(self.settings["max.message.bytes"]))
         return max(size for size in (ALONE, clients.CAUTIOUS_BATCH_BYTES, clients.BATCH_BYTES) if size <= fitting)
 
 
 class _Kind(NamedTuple):
-    """A caller has one producer of each kind. An exclusive one serves one request at a time for each topic."""
+    """The settings that distinguish a caller's producers. An exclusive producer serves one request at a time for each topic."""
 
     batch_size: int
     is_idempotent: bool = True
@@ -82,7 +86,7 @@ class _Kind(NamedTuple):
 
 
 class _SharedRefusal(Unavailable):
-    """A batch of this partition was refused, and the cause may be a record of another request."""
+    """The error of a record whose batch was refused, possibly because of a record of another request."""
 
     def __init__(self, partition: int) -> None:
         super().__init__("not stored: the cluster has refused a batch with records of several requests; send it again")
@@ -90,28 +94,32 @@ class _SharedRefusal(Unavailable):
 
 
 class Producers:
-    """Owned by a caller."""
+    """The Kafka producers of one caller, and a cache of the topics that it writes to."""
 
     def __init__(self, admin: Admin) -> None:
         self._admin = admin
         self._targets = Cache(TOPICS_MAX)
         self._senders: dict[_Kind, _Sender] = {}
-        self._turns = WeakValueDictionary[str, asyncio.Lock]()  # at the exclusive producers, by topic
+        self._turns = WeakValueDictionary[str, asyncio.Lock]()  # the lock of the exclusive producers, by topic
         self._lock = threading.Lock()
 
     def known(self, name: str) -> Target | None:
-        """Without a request to the cluster."""
+        """Return the topic's cached metadata and settings, or None. Sends no request to the cluster."""
         target: Target | None = self._targets.peek(name, TOPIC_AGE_S)
         return target
 
     def target(self, name: str, describe: Callable[[str], Topic], max_age_s: float = TOPIC_AGE_S) -> Target:
+        """Return the topic's metadata and settings, from the cluster if the cached ones are older than `max_age_s`."""
         return self._targets(name, max_age_s, lambda: Target(describe(name), self._settings(name)))
 
     def _settings(self, name: str) -> dict[str, str] | None:
         return if_permitted(lambda: self._admin.configs.of_topic(name))
 
     async def send(self, target: Target, records: Sequence[Outgoing], *, has_event_ids: bool = False) -> list[Outcome]:
-        """Only in a batch of its own is a duplicate acknowledged with the offset of its original.
+        """Produce the records, and return the acknowledged message or the error of each one.
+
+        Records with event ids for a deduplicating topic go in batches of one, without idempotence. Only then is a duplicate
+        acknowledged with the offset of its original.
 
         The topic then drops the producer's retries, too. With idempotence, each duplicate would use up an offset.
         """
@@ -125,6 +133,7 @@ class Producers:
         return outcomes
 
     async def _send_exclusively(self, kind: _Kind, topic: Topic, records: Sequence[Outgoing]) -> list[Outcome]:
+        """Send the records in batches that contain no record of another request."""
         turn = self._turns.setdefault(topic.name, asyncio.Lock())
         await asyncio.wait_for(turn.acquire(), DELIVERY_S)
         try:
@@ -139,6 +148,7 @@ class Producers:
         return await sender.send(topic.name, records)
 
     def _prepared(self, kind: _Kind, topic: Topic) -> "_Sender":
+        """Return a working producer of this kind, created if needed, with fresh metadata of the topic."""
         settings = SETTINGS | {"batch.size": kind.batch_size, "enable.idempotence": kind.is_idempotent}
         with self._lock:
             if kind not in self._senders or self._senders[kind].is_broken:
@@ -152,7 +162,10 @@ class Producers:
 
 
 def _to_resend(records: Sequence[Outgoing], outcomes: Sequence[Outcome]) -> dict[int, Outgoing]:
-    """The records with a shared refusal, by index. A record must not be stored behind a later one of its request."""
+    """Return the records to send again after a shared refusal, by index.
+
+    A record is left out if a later one of its request is stored in its partition, because the order would change.
+    """
     refused = {index: one.partition for index, one in enumerate(outcomes) if isinstance(one, _SharedRefusal)}
     if not refused:
         return {}
@@ -165,7 +178,7 @@ def _to_resend(records: Sequence[Outgoing], outcomes: Sequence[Outcome]) -> dict
 
 
 class _Sender:
-    """One producer. It is polled while requests wait for it."""
+    """One Kafka producer, which the event loop polls while requests wait for it."""
 
     def __init__(self, producer: Producer) -> None:
         self._producer = producer
@@ -185,7 +198,7 @@ class _Sender:
         return not self.is_broken and self._shapes.get(topic.name) == (topic.id, len(topic.partitions))
 
     def learn(self, topic: Topic) -> None:
-        """librdkafka would use a former number of partitions for minutes."""
+        """Refresh the producer's metadata of the topic. librdkafka would use an old number of partitions for minutes."""
         try:
             self._producer.list_topics(topic.name, DELIVERY_S / 3)
         except KafkaException as error:
@@ -244,6 +257,7 @@ class _Receipts:
         self._refused: dict[int, int] = {}  # the partitions of this request's refused records, by index
 
     def note(self, index: int, error: KafkaError | None, message: Message) -> None:
+        """Record the delivery report of the record at `index`."""
         if error is None:
             self.outcomes[index] = message
         elif error.code() not in (KafkaError._PURGE_QUEUE, KafkaError._PURGE_INFLIGHT):  # those follow a fatal error
@@ -256,7 +270,10 @@ class _Receipts:
             self.complete.set_result(None)
 
     def mark_shared_refusals(self) -> None:
-        """One poll reports all records of a batch. If no other request has got a refusal meanwhile, no batch was shared."""
+        """Replace the errors of refused records with `_SharedRefusal` if their batch may have had records of another request.
+
+        One poll reports all records of a batch. If no other request has got a refusal meanwhile, no batch was shared.
+        """
         if self._refused:
             of_others = self._refusals - self._earlier - Counter(self._refused.values())
             for index, partition in self._refused.items():
@@ -264,6 +281,7 @@ class _Receipts:
                     self.outcomes[index] = _SharedRefusal(partition)
 
     def fail_from(self, index: int, error: AdminError) -> None:
+        """Fail the record at `index` and all later ones, which were not sent."""
         count = len(self.outcomes) - index
         self.outcomes[index:] = [error] * count
         self._missing -= count

@@ -33,11 +33,11 @@ class Codec:
 
     @property
     def id(self) -> int:
-        """Records are only produced with the id of a schema."""
+        """The numeric id of the schema. Records are produced only with an id, never with a GUID."""
         return int(self._name)
 
     def encode(self, text: bytes) -> bytes:
-        """Raises ValueError."""
+        """Encode JSON with the schema, behind the prefix with its id. Raises ValueError."""
         if self.type != AVRO:
             return Encoder(f"id {self.id}", self.id, self._codec).encode(text)
         try:
@@ -52,14 +52,17 @@ class Codec:
 
 
 class Schemas:
-    """Owned by a caller. Each method raises Rejected and AdminError."""
+    """One caller's cached access to the schema registry. Each method raises Rejected and AdminError."""
 
     def __init__(self, admin: Admin) -> None:
         self._admin = admin
         self._cache = Cache(ENTRIES_MAX)
 
     def registered(self, subject: str, kind: str, text: str) -> Codec:
-        """A schema is looked up first: that needs no permission to write, and works in a registry that is read-only."""
+        """Return the codec for a schema text, and register the schema in the subject if it is not there.
+
+        The schema is looked up first: that needs no permission to write, and works in a read-only registry.
+        """
 
         def register() -> int:
             registry, body = self._registry(), {"schema": text, "schemaType": kind}
@@ -77,7 +80,7 @@ class Schemas:
             raise Rejected(code, f"Error when registering schema in {subject}: {error}") from error
 
     def named(self, subject: str, schema_id: int) -> Codec:
-        """The schema must be a version of the subject, in any context."""
+        """Return the codec for a schema id, which must be a version of the subject, in any context."""
 
         def check() -> bool:
             registry, path = self._registry(), ("schemas", "ids", schema_id, "versions")

@@ -24,7 +24,7 @@ LOGINS = {"login": {"type": "http", "scheme": "basic"}, "token": {"type": "http"
 
 
 class Gateway(Server):
-    """The cluster need not be up. Raises InvalidInput."""
+    """The HTTP gateway's server. It starts even if the cluster is down. Raises InvalidInput."""
 
     def __init__(
         self,
@@ -43,7 +43,7 @@ class Gateway(Server):
         super().__init__("gateway", with_cors(guard, origins), settings, CONNECTIONS_MAX)
 
     def check(self) -> None:
-        """It also closes the clients that are no longer used."""
+        """Close the clients that are no longer used, and raise AdminError if the server has ended."""
         self._callers.close_ended()
         super().check()
 

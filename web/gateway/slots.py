@@ -11,7 +11,10 @@ REQUESTS_MAX = 512
 
 
 class Slots:
-    """Shared by all callers. Without logins, the user is None, and only the total is limited."""
+    """A counter of limited resources, with a total limit and a limit for each user.
+
+    Shared by all callers. Without logins, the user is None, and only the total is limited.
+    """
 
     def __init__(self, things: str, total_max: int, of_user_max: int) -> None:
         self._things, self._total_max, self._of_user_max = things, total_max, of_user_max
@@ -41,11 +44,17 @@ class Requests:
         self._counts = Counter[str | None]()
 
     def of_user(self, user: str | None) -> contextlib.AbstractContextManager[None]:
-        """Without logins, the user is None, and only the total is limited. Raises Rejected."""
+        """Hold a request slot of this user during a `with` block.
+
+        Without logins, the user is None, and only the total is limited. Raises Rejected.
+        """
         return self._held(user and f"user {user!r}")
 
     def of_stranger(self) -> contextlib.AbstractContextManager[None]:
-        """A name that is not verified yet must not use the slots of its user. Raises Rejected."""
+        """Hold a request slot for a login that is not verified yet, during a `with` block. Raises Rejected.
+
+        An unverified name must not use the slots of the user that it claims to be.
+        """
         return self._held("new logins")
 
     @contextlib.contextmanager

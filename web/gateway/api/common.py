@@ -24,11 +24,11 @@ TopicName = Annotated[str, msgspec.Meta(pattern=f"^{TOPIC_NAME}$")]
 Number = Annotated[int, msgspec.Meta(ge=0, le=2**31 - 1)]
 Offset = Annotated[int, msgspec.Meta(ge=0, le=2**63 - 2)]
 
-components: dict[str, Any] = {}  # of OpenAPI
+components: dict[str, Any] = {}  # the schemas for OpenAPI, collected by `content_of`
 
 
 class Strict(msgspec.Struct, forbid_unknown_fields=True):
-    pass
+    """The base of request bodies that refuse unknown fields."""
 
 
 async def _if_undecodable(
@@ -37,6 +37,7 @@ async def _if_undecodable(
         Undecodable | None, Query(description="With binary, a record of another format has base64, and `error`")
     ] = None,
 ) -> Undecodable | None:
+    """Return how to treat undecodable records: as the query parameter says, or else by the gateway's default."""
     of_gateway: Undecodable | None = request.app.state.undecodable
     return undecodable or of_gateway
 
@@ -54,7 +55,7 @@ def caller_of(request: Request) -> Caller:
 
 
 async def target_of(caller: Caller, topic: str, partitions: Collection[int]) -> Target:
-    """A topic that has these partitions."""
+    """Return a topic's metadata and settings for producing. Raises Rejected if it lacks one of the partitions."""
     target = caller.producers.known(topic)
     if target is None:
         target = await to_thread.run_sync(caller.producers.target, topic, caller.topic)
@@ -66,7 +67,10 @@ async def target_of(caller: Caller, topic: str, partitions: Collection[int]) -> 
 
 
 async def worked(request: Request, work: Callable[[], Body]) -> Body:
-    """Work on a large body would stop the event loop. For a small one, a thread costs more than the work."""
+    """Run `work` in a thread if the request's body is large, else directly, and return its result.
+
+    Work on a large body would block the event loop. For a small one, a thread costs more than the work.
+    """
     return work() if len(request.state.body) <= SMALL_BODY_BYTES else await to_thread.run_sync(work)
 
 
@@ -75,11 +79,12 @@ def media_type_of(request: Request) -> str:
 
 
 def type_of(form: str) -> str:
+    """Return REST Proxy's media type for records of this format."""
     return f"application/vnd.kafka.{form}.v2+json"
 
 
 def format_of(request: Request) -> Format:
-    """The format that Content-Type names. The general types mean binary."""
+    """Return the record format that the request's Content-Type names. The general media types mean binary."""
     media_type = media_type_of(request)
     if media_type in ("", JSON, "application/octet-stream"):
         return "binary"
@@ -90,7 +95,9 @@ def format_of(request: Request) -> Format:
 
 
 def body_of(request: Request, kind: type[Body], code: int = 422, *, usage: str = "") -> Body:
-    """No body is an empty object. Numbers and booleans may be written as texts. Each `Raw` is still masked.
+    """Decode the request's JSON body as `kind`. Raises Rejected with `code` if it does not fit that type.
+
+    A missing body counts as an empty object. Numbers and booleans may be written as strings. Each `Raw` is still masked.
 
     `usage` is added to an error at the top level of the body.
     """
@@ -113,7 +120,7 @@ def body_of(request: Request, kind: type[Body], code: int = 422, *, usage: str =
 
 
 def accepted(request: Request, offered: Sequence[str] = GENERAL) -> str | None:
-    """The offered type that Accept prefers. For each, the most specific range counts."""
+    """Return the offered media type that the Accept header prefers, or None. The most specific range gives a type its weight."""
     weights = {}
     for item in (",".join(request.headers.getlist("accept")).strip() or "*/*").lower().split(","):
         weight = re.search(r";\s*q=(\d(?:\.\d*)?)", item)
@@ -127,7 +134,10 @@ def accepted(request: Request, offered: Sequence[str] = GENERAL) -> str | None:
 
 
 async def negotiate(request: Request) -> None:
-    """Before a route acts. A client may accept only the type of its records, also for a response that has none."""
+    """Choose the media type of the response before the route runs. Raises Rejected (406) if Accept allows none.
+
+    A client may accept only the type of its records, even for a response without records.
+    """
     named = [found[0] for found in KAFKA_TYPE.finditer(request.headers.get("accept", ""))]
     request.state.media_type = accepted(request, [*GENERAL, *named])
     if request.state.media_type is None:
@@ -135,6 +145,7 @@ async def negotiate(request: Request) -> None:
 
 
 def type_of_records(request: Request, form: Format) -> str:
+    """Return the accepted media type for a response with records of this format. Raises Rejected if there is none."""
     if (found := accepted(request, [type_of(form), f"application/vnd.kafka.{form}.v1+json", *GENERAL])) is None:
         raise Rejected(Code.OTHER_FORMAT, f"this instance has the format {form}: accept {type_of(form)}")
     return found
@@ -148,13 +159,17 @@ def respond(request: Request, content: object, media_type: str | None = None) ->
 
 
 def content_of(kind: Any, media_types: Sequence[str] = (V2, JSON)) -> dict[str, Any]:
+    """Return the OpenAPI `content` object for a msgspec type, and add its schemas to `components`."""
     (schema,), used = msgspec.json.schema_components([kind], ref_template=REFERENCE)
     components.update(used)
     return {one: {"schema": schema} for one in media_types}
 
 
 def described(returns: Any = None, takes: Any = None, *, as_types: Sequence[str] = (V2, JSON)) -> dict[str, Any]:
-    """The arguments of a route: FastAPI cannot describe the types of msgspec. `takes` can be a result of `content_of`."""
+    """Return the keyword arguments of a route's decorator that describe its response and request body in OpenAPI.
+
+    FastAPI cannot describe the types of msgspec. `takes` can be a result of `content_of`.
+    """
     failure = {"description": "An error", "content": content_of(Failure, [JSON])}
     success = {} if returns is None else {200: {"content": content_of(returns, as_types)}}
     body = {} if takes is None else {"requestBody": {"content": takes if isinstance(takes, dict) else content_of(takes)}}

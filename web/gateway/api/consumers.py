@@ -49,7 +49,10 @@ NOT_A_MEMBER = (ErrorCode.unknown_member_id, ErrorCode.illegal_generation, Error
 
 
 class NewInstance(msgspec.Struct, rename=lambda name: name.replace("_", ".")):
-    """Settings of other proxies are ignored. `id` and `enable.auto.commit` are other names of `name` and `auto.commit.enable`."""
+    """The settings of a new consumer instance.
+
+    Settings of other proxies are ignored. `id` and `enable.auto.commit` are aliases of `name` and `auto.commit.enable`.
+    """
 
     name: Name | None = None
     id: Name | None = None
@@ -63,18 +66,22 @@ class NewInstance(msgspec.Struct, rename=lambda name: name.replace("_", ".")):
 
 
 class Created(msgspec.Struct):
+    """The name and the URL of a new consumer instance."""
+
     instance_id: str
     base_uri: str
 
 
 class Subscription(Strict, omit_defaults=True):
-    """The pattern must match the whole name. Its syntax is that of RE2."""
+    """The topics that an instance reads, as a list or a pattern. The pattern is in RE2 syntax, and must match the whole name."""
 
     topics: list[TopicName] | None = None
     topic_pattern: Annotated[str, msgspec.Meta(max_length=1_000)] | None = None
 
 
 class Place(Strict):
+    """A partition of a topic."""
+
     topic: TopicName
     partition: Number
 
@@ -84,24 +91,34 @@ class Place(Strict):
 
 
 class Places(Strict):
+    """A list of partitions."""
+
     partitions: list[Place] | None = None
 
 
 class Position(Place):
+    """An offset in a partition."""
+
     offset: Offset
     metadata: Annotated[str, msgspec.Meta(max_length=4_096, pattern=r"^[^\x00]*$")] | None = None
 
 
 class Moment(Place):
+    """A point in time in a partition."""
+
     timestamp: Annotated[datetime.datetime, msgspec.Meta(tz=True)]
     metadata: str | None = None
 
 
 class Positions(Strict):
+    """A list of offsets in partitions."""
+
     offsets: list[Position] | None = None
 
 
 class Goals(Positions):
+    """The offsets or timestamps to seek to."""
+
     timestamps: list[Moment] | None = None
 
 
@@ -114,7 +131,7 @@ Found = Annotated[Instance, Depends(_instance)]
 
 @router.post("", **described(Created, NewInstance))
 def create_instance(request: Request, group: Annotated[str, Path(pattern=NAME)]) -> Response:
-    """The instance lives in this gateway, and belongs to the caller."""
+    """Create a consumer instance. It exists only in this gateway, and belongs to the caller."""
     body = body_of(request, NewInstance, Code.INVALID_SETTING)
     form: Any = (body.format or "binary").lower()
     if form not in get_args(Format):
@@ -140,7 +157,10 @@ def create_instance(request: Request, group: Annotated[str, Path(pattern=NAME)])
 
 @router.delete(INSTANCE, **described())
 def delete_instance(found: Found) -> None:
-    """With automatic commits, the delivered records are committed. If that fails, the instance is deleted all the same."""
+    """Delete a consumer instance.
+
+    With automatic commits, the delivered records are committed first. If that fails, the instance is still deleted.
+    """
     try:
         with found.member() as member:
             if member.commits_itself:
@@ -155,6 +175,7 @@ def delete_instance(found: Found) -> None:
 
 @router.post(f"{INSTANCE}/subscription", **described(takes=Subscription))
 def subscribe(request: Request, found: Found) -> None:
+    """Subscribe the instance to a list of topics, or to the topics that match a pattern."""
     body = body_of(request, Subscription)
     if body.topics and body.topic_pattern is not None:
         raise Rejected(Code.ILLEGAL_STATE, ONE_WAY)
@@ -177,12 +198,13 @@ def show_subscription(request: Request, found: Found) -> Response:
 
 @router.delete(f"{INSTANCE}/subscription", **described())
 def unsubscribe(found: Found) -> None:
-    """It also ends an assignment."""
+    """End the instance's subscription or its manual assignment."""
     found.unsubscribe()
 
 
 @router.post(f"{INSTANCE}/assignments", **described(takes=Places))
 def assign(request: Request, found: Found) -> None:
+    """Assign partitions to the instance manually. It must have no subscription."""
     if (wanted := body_of(request, Places).partitions) is None:
         raise Rejected(422, "an assignment needs partitions")
     places = _existing(request, wanted)
@@ -206,7 +228,7 @@ def read_records(
     max_bytes: Annotated[int, Query(ge=-1, description="Of keys, values and headers; the first record may have more")] = -1,
     undecodable: IfUndecodable = None,
 ) -> Response:
-    """With automatic commits, this request confirms the records of the previous one."""
+    """Fetch the instance's next records. With automatic commits, this request confirms the records of the previous one."""
     caller, options = caller_of(request), found.options
     media_type = type_of_records(request, options.form)
     bytes_max = min(max_bytes, RESPONSE_BYTES_MAX) if max_bytes > 0 else RESPONSE_BYTES_MAX
@@ -228,7 +250,10 @@ def read_records(
 
 @router.post(f"{INSTANCE}/offsets", **described(list[Position], Positions))
 def commit_offsets(request: Request, found: Found) -> Response:
-    """Each offset is that of the last handled record. Without offsets, all delivered records are committed."""
+    """Commit offsets for the instance's group.
+
+    Each offset is that of the last handled record. Without offsets, all delivered records are committed.
+    """
     given = body_of(request, Positions).offsets
     _existing(request, given or ())
     offsets = [*map(_behind, given or ())]
@@ -249,7 +274,7 @@ def commit_offsets(request: Request, found: Found) -> Response:
 
 @router.get(f"{INSTANCE}/offsets", **described(Positions, Places))
 def show_offsets(request: Request, found: Found, group: str) -> Response:
-    """The committed offsets, from which the group continues. Without partitions, those of the assigned ones."""
+    """Return the group's committed offsets for the given partitions, or by default for the assigned ones."""
     wanted = body_of(request, Places).partitions
     with found.member() as member:
         places = member.assigned if wanted is None else [one.place for one in wanted]
@@ -257,12 +282,12 @@ def show_offsets(request: Request, found: Found, group: str) -> Response:
     commits = caller_of(request).admin.groups.commits([group])[group]
     known = {place: commits[place] for place in places if place in commits}
     offsets = [Position(*place, offset, text.removesuffix("\0")) for place, (offset, text) in known.items()]
-    return respond(request, Positions(offsets))  # confluent-kafka commits the metadata with the 0 that ends a string of C
+    return respond(request, Positions(offsets))  # confluent-kafka commits the metadata with C's terminating 0
 
 
 @router.post(f"{INSTANCE}/positions", **described(takes=Goals))
 def seek(request: Request, found: Found) -> None:
-    """To offsets, or to the first records that are not older than a time."""
+    """Move the instance to the given offsets, or to the first records that are not older than the given times."""
     body = body_of(request, Goals)
     times = {one.place: max(0, round(1000 * one.timestamp.timestamp())) for one in body.timestamps or ()}
     _seek(request, found, {one.place: one.offset for one in body.offsets or ()}, times)
@@ -270,7 +295,7 @@ def seek(request: Request, found: Found) -> None:
 
 @router.post(f"{INSTANCE}/positions/{{edge}}", **described(takes=Places))
 def seek_to_edge(request: Request, found: Found, edge: Literal["beginning", "end"]) -> None:
-    """Without partitions, all assigned ones."""
+    """Move the instance to the beginning or the end of the given partitions, or by default of all assigned ones."""
     wanted = [one.place for one in body_of(request, Places).partitions or ()]
     found.await_partitions()
     with found.member() as member:
@@ -279,6 +304,7 @@ def seek_to_edge(request: Request, found: Found, edge: Literal["beginning", "end
 
 
 def _seek(request: Request, found: Instance, offsets: dict[TopicPartition, int], times: Mapping[TopicPartition, int]) -> None:
+    """Check the offsets against the logs, convert the times to offsets, and move the instance there."""
     found.await_partitions()
     with found.member() as member:
         member.check_assigned([*offsets, *times])
@@ -296,15 +322,17 @@ def _seek(request: Request, found: Instance, offsets: dict[TopicPartition, int],
 
 
 def _behind(handled: Position) -> confluent_kafka.TopicPartition:
-    """confluent-kafka refuses None as metadata."""
+    """Return the offset to commit for a handled record: the one after it. confluent-kafka refuses None as metadata."""
     metadata: dict[str, Any] = {"metadata": handled.metadata} if handled.metadata else {}
     return confluent_kafka.TopicPartition(handled.topic, handled.partition, handled.offset + 1, **metadata)
 
 
 def _existing(request: Request, wanted: Iterable[Place]) -> list[TopicPartition]:
+    """Return the requested partitions, after checking that each one exists."""
     topics = {name: caller_of(request).topic(name) for name in {one.topic for one in wanted}}
     return [place_in(topics[one.topic], one.partition) for one in wanted]
 
 
 def _seconds(timeout_ms: int | None, default_s: float) -> float:
+    """Convert a timeout to seconds, capped at the maximum. A missing or negative one means the default."""
     return default_s if timeout_ms is None or timeout_ms < 0 else min(timeout_ms, TIMEOUT_MAX_MS) / 1000

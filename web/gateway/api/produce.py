@@ -36,26 +36,31 @@ NULL = msgspec.Raw(b"null")
 
 
 class Placed(Strict, kw_only=True, gc=False):  # a body can have millions, and they are counted only at its end
+    """The fields that all records to produce have: an optional partition, and headers."""
+
     partition: Number | None = None
     headers: Sequence[Header] | None = None
 
 
 class BinaryRecord(Placed):
-    """A value of null is a tombstone."""
+    """A record to produce, with its key and value in base64. A value of null is a tombstone."""
 
     key: bytes | None = None
     value: bytes | None = None
 
 
 class JsonRecord(Placed):
-    """A value of null is a tombstone."""
+    """A record to produce, with its key and value in JSON. A value of null is a tombstone."""
 
     key: msgspec.Raw = msgspec.field(default_factory=lambda: NULL)
     value: msgspec.Raw = msgspec.field(default_factory=lambda: NULL)
 
 
 class Batch(Strict, Generic[Item]):
-    """A schema is registered in the subject TOPIC-key or TOPIC-value. An id must be of a version there."""
+    """The records of a produce request, and the schemas of their keys and values.
+
+    A schema is registered in the subject TOPIC-key or TOPIC-value. An id must belong to a version of that subject.
+    """
 
     records: Annotated[list[Item], msgspec.Meta(min_length=1, max_length=RECORDS_MAX)]
     key_schema: str | None = None
@@ -65,7 +70,9 @@ class Batch(Strict, Generic[Item]):
 
 
 class Receipt(msgspec.Struct):
-    """With the `error_code` 50003, the record can be sent again, but it may have been stored.
+    """The result for one record: its partition and offset, or an error.
+
+    With the `error_code` 50003, the record can be sent again, but it may have been stored.
 
     A record that the topic may have dropped as a duplicate has no offset.
     """
@@ -77,7 +84,10 @@ class Receipt(msgspec.Struct):
 
 
 class Produced(msgspec.Struct):
-    """One receipt for each record. The status is 200 also if records have failed, except for lack of a permission."""
+    """The response to a produce request, with one receipt for each record.
+
+    The status is 200 even if records have failed, unless all failed for lack of a permission.
+    """
 
     offsets: list[Receipt]
     key_schema_id: int | None
@@ -98,6 +108,7 @@ async def produce_to_partition(request: Request, topic: str, partition: int) -> 
 
 
 async def _produce(request: Request, topic: str, partition: int | None) -> Response:
+    """Decode, check and send the records of a request, and respond with their receipts."""
     await negotiate(request)
     caller, form = caller_of(request), format_of(request)
     kind: type[Batch[Any]] = Batch[BinaryRecord] if form == "binary" else Batch[JsonRecord]
@@ -133,6 +144,7 @@ Contents = list[bytes | None]
 
 
 def _with_schemas(schemas: Schemas, topic: str, kind: str, batch: Batch[Any]) -> tuple[Contents, Contents, tuple[Any, Any]]:
+    """Encode the batch with its schemas. Return the keys, the values, and the ids of the key schema and the value schema."""
     for part, code in (("key", Code.NO_KEY_SCHEMA), ("value", Code.NO_VALUE_SCHEMA)):
         is_named = getattr(batch, f"{part}_schema") is not None or getattr(batch, f"{part}_schema_id") is not None
         if not is_named and any(getattr(one, part) != NULL for one in batch.records):
@@ -144,12 +156,14 @@ def _with_schemas(schemas: Schemas, topic: str, kind: str, batch: Batch[Any]) ->
 
 
 def _codec(schemas: Schemas, subject: str, kind: str, text: str | None, schema_id: int | None) -> Codec | None:
+    """Return the codec for the schema id, or else for the schema text, which is registered if needed. None without both."""
     if schema_id is not None:
         return schemas.named(subject, schema_id)
     return None if text is None else schemas.registered(subject, kind, text)
 
 
 def _encoded(batch: Batch[Any], part: str, encode: Callable[[bytes], bytes]) -> Contents:
+    """Encode the key or the value (`part`) of each record. Raises Rejected at the first one that does not fit."""
     made: Contents = []
     try:
         for record in batch.records:

@@ -33,7 +33,7 @@ from .consumers import TIMEOUT_MAX_MS
 router = APIRouter(tags=["Without state"])
 COUNT_MAX = 10_000
 PARTITIONS_MAX = 100  # of a stream: each event has all their offsets
-REPORTED = "!"  # before an id: the client has got the failure of an undecodable record
+REPORTED = "!"  # prefix of an event id: the client has received the failure of an undecodable record
 HEARTBEAT_S = 10.0
 SETTINGS = {
     "client.id": CLIENT_ID,
@@ -47,7 +47,10 @@ Batches = Iterator[list[Message]]
 
 
 class Page(msgspec.Struct):
-    """The next request continues at `next_offset`, or at `next_position` if this one had a `position`."""
+    """A page of records from one partition.
+
+    The next request continues at `next_offset`, or at `next_position` if this one had a `position`.
+    """
 
     records: list[Record]
     next_offset: int
@@ -64,7 +67,10 @@ def _slot(request: Request) -> Iterator[ExitStack]:
 
 
 def _batches(stack: ExitStack, caller: Caller, wanted: Mapping[TopicPartition, Span], quiet_s: float | None) -> Batches:
-    """The consumer is made only now: once connected, librdkafka looks for the leaders of new partitions only each second."""
+    """Open a consumer that `stack` closes, and return its batches of the wanted offsets.
+
+    The consumer is created only now: once connected, librdkafka looks for the leaders of new partitions only each second.
+    """
     servers = caller.servers
     return stack.enter_context(Reader(servers, low_memory_settings(servers) | SETTINGS)).batches(wanted, quiet_s)
 
@@ -85,7 +91,10 @@ def read_page(
     timeout: Annotated[int, Query(ge=0, le=TIMEOUT_MAX_MS, description="Milliseconds to wait at the end of the log")] = 0,
     position: Annotated[str | None, Query(description="The last next_position; empty to begin at `offset`")] = None,
 ) -> Response:
-    """Committed records. A page ends before a record that does not have the format; the next request then fails."""
+    """Read a page of committed records from a partition.
+
+    A page ends before a record that does not have the format; the next request then fails.
+    """
     caller, deadline_s = caller_of(request), time.monotonic() + timeout / 1000
     place = place_in(caller.topic(topic), partition)
     show = partial(shown, form=form, schemas=caller.schemas, undecodable=undecodable)
@@ -106,7 +115,7 @@ def read_page(
 
 
 def _next_position(caller: Caller, place: TopicPartition, start: StoredPosition, end: StoredPosition) -> str:
-    """Raises Rejected if the log was truncated while the page was read."""
+    """Return the position at which the next page begins. Raises Rejected if the log was truncated during the read."""
     topic, number = place
     end = confirmed(caller.admin, topic, {number: end})[number]
     if end.epoch != start.epoch:
@@ -115,6 +124,7 @@ def _next_position(caller: Caller, place: TopicPartition, start: StoredPosition,
 
 
 def _first_batch(request: Request, batches: Batches, deadline_s: float) -> Batches:
+    """Yield the first batch with records, or an empty one if the deadline passes or the client disconnects."""
     for batch in batches:
         call_of(request).verify()
         if batch or time.monotonic() >= deadline_s or from_thread.run(request.is_disconnected):
@@ -123,7 +133,10 @@ def _first_batch(request: Request, batches: Batches, deadline_s: float) -> Batch
 
 
 def _fill(page: Page, batches: Batches, show: Show, count: int, end: int) -> Message | None:
-    """Returns the last record. If all batches fit, the page continues at `end`: not every offset has a record."""
+    """Add up to `count` records to the page, and return the last one added.
+
+    If all batches fit, the page continues at `end`: not every offset has a record.
+    """
     size, last = 0, None
     for message in (one for batch in batches for one in batch):
         try:
@@ -150,7 +163,11 @@ def stream_events(
     undecodable: IfUndecodable = None,
     last_event_id: Annotated[str, Header(description="Continue behind this event, whatever `offset` is")] = "",
 ) -> Response:
-    """An event without a type is a Record. The first can have the type `position`, and the last after an error `failure`."""
+    """Stream the records of a topic as server-sent events.
+
+    An event without a type is a Record. The first event can have the type `position`. After an error, the last one has the type
+    `failure`.
+    """
     caller = caller_of(request)
     found = caller.topic(topic)
     check_topics(caller.admin, [topic], Operation.READ)
@@ -168,7 +185,10 @@ def stream_events(
 def _starts(
     caller: Caller, places: list[TopicPartition], offset: str, given: Mapping[int, StoredPosition]
 ) -> dict[int, StoredPosition]:
-    """Where each partition begins. One that a given position lacks was added since, and is read from its start."""
+    """Return the start position of each partition: the one in `given`, or `offset` if no position is given.
+
+    A partition that the given positions lack was added since, and is read from its start.
+    """
     topic, numbers = places[0].topic, sorted({place.partition for place in places})
     blank = StoredPosition(0, next((one.topic_id for one in given.values()), ""))
     known = confirmed(caller.admin, topic, {number: given.get(number, blank) for number in numbers}) if given else {}
@@ -181,7 +201,11 @@ def _starts(
 def _events(
     call: Call, topic: Topic, stack: ExitStack, starts: Mapping[int, StoredPosition], show: Show, position: bytes
 ) -> Iterator[bytes]:
-    """It ends if the topic gets partitions, so that the client reconnects. Empty chunks let the server notice a disconnect."""
+    """Yield a topic's records as chunks of server-sent events.
+
+    The stream ends if the topic gets more partitions, so that the client reconnects. Empty chunks let the server notice a
+    disconnect.
+    """
     wanted = {TopicPartition(topic.name, number): one.rest() for number, one in starts.items()}
     offsets = {number: part_of(number, one.offset, one.epoch) for number, one in starts.items()}
     head = head_of(starts[min(starts)])
@@ -209,14 +233,17 @@ def _events(
 
 
 def _position_event(request: Request) -> bytes:
-    """JavaScript's libraries take an id only from an event with data. Other programs often take all data for records."""
+    """Return the body of an initial `position` event if the client may be JavaScript and is not reconnecting, else nothing.
+
+    JavaScript's libraries take an id only from an event with data. Other programs often treat all data as records.
+    """
     agent = request.headers.get("user-agent", "").partition("/")[0].lower()
     may_be_javascript = "sec-fetch-mode" in request.headers or agent in ("", "node", "undici", "bun", "deno")
     return b"event: position\ndata: {}\n" if may_be_javascript and "last-event-id" not in request.headers else b""
 
 
 def _one_line(record: Record) -> bytes:
-    """Clients that use Python's `splitlines` also end a line at these characters."""
+    """Encode a record as one line of JSON. Unicode line separators are escaped, because Python's `splitlines` splits at them."""
     text = msgspec.json.encode(record)
     for character in "\x85\u2028\u2029":
         text = text.replace(character.encode(), b"\\u%04x" % ord(character))
@@ -224,6 +251,7 @@ def _one_line(record: Record) -> bytes:
 
 
 def _until_failure(chunks: Iterator[bytes]) -> Iterator[bytes]:
+    """Pass the chunks on; after an error, end with a `failure` event."""
     try:
         yield from chunks
     except (HttpError, AdminError) as error:
@@ -231,7 +259,10 @@ def _until_failure(chunks: Iterator[bytes]) -> Iterator[bytes]:
 
 
 def _spans(caller: Caller, starts: Mapping[TopicPartition, str]) -> dict[TopicPartition, Span]:
-    """From each start to the last stable offset. An offset outside the log is refused: the client would miss records."""
+    """Return each partition's range of offsets from its start to the last stable offset.
+
+    An offset outside the log is refused: the client would miss records.
+    """
     goals = {place: goal(text) for place, text in starts.items()}
     exact = {place: one.offset for place, one in goals.items() if isinstance(one, Exactly)}
     for place, log in caller.admin.topics.watermarks(exact).items():

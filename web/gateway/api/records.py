@@ -25,7 +25,7 @@ BODIES = {
 
 
 class Stored(msgspec.Struct):
-    """For a duplicate, the place of its original."""
+    """The partition and offset of a stored record. For a duplicate, those of the original."""
 
     topic: str
     partition: int
@@ -41,7 +41,10 @@ async def produce_body(
     header: Annotated[list[str] | None, Query(description="NAME=VALUE, a header of the record")] = None,
     idempotency_key: Annotated[str | None, Header(description="A repeat is dropped; another body gets 422")] = None,
 ) -> Response:
-    """The body is the value, and Content-Type becomes the header `content-type`. The headers `ce-*` make it a CloudEvent."""
+    """Produce the request's body as the value of one record.
+
+    Content-Type becomes the record's header `content-type`. The headers `ce-*` make the record a CloudEvent.
+    """
     caller, body = caller_of(request), bytes(request.state.body)
     event_key, headers = await worked(request, lambda: read_event(media_type_of(request), request.headers, body))
     value = None if headers and not body else body  # an event in binary mode without data is a tombstone
@@ -67,13 +70,14 @@ async def produce_body(
 
 
 def _parameters(request: Request, name: str) -> list[bytes]:
-    """The framework has replaced bytes that are not UTF-8."""
+    """Return the raw bytes of each query parameter with this name. The framework would replace bytes that are not UTF-8."""
     query: str = request.scope["query_string"].decode("latin-1")
     pairs = parse_qsl(query, keep_blank_values=True, encoding="latin-1")
     return [value.encode("latin-1") for one, value in pairs if one == name]
 
 
 def _header(given: bytes) -> tuple[str, bytes]:
+    """Parse NAME=VALUE into a record header."""
     name, sign, value = given.partition(b"=")
     if name and sign and 0 not in name:
         with contextlib.suppress(UnicodeDecodeError):
@@ -82,6 +86,7 @@ def _header(given: bytes) -> tuple[str, bytes]:
 
 
 def _checked_key(given: str, target: Target) -> bytes:
+    """Return the Idempotency-Key as bytes, after checking its length and that the topic drops duplicates."""
     key, name = unquoted(given).encode("latin-1"), target.topic.name
     if not 0 < len(key) <= KEY_LENGTH_MAX:
         raise Rejected(400, f"Idempotency-Key has {len(key)} bytes; allowed are 1 to {KEY_LENGTH_MAX}")

@@ -22,7 +22,7 @@ class Replica(msgspec.Struct):
 
 
 class Partition(msgspec.Struct):
-    """`leader` is -1 if there is none."""
+    """A partition with its leader and replicas. `leader` is -1 if there is none."""
 
     partition: int
     leader: int
@@ -30,7 +30,7 @@ class Partition(msgspec.Struct):
 
 
 class Topic(msgspec.Struct):
-    """`configs` is empty if the caller may not describe them."""
+    """A topic with its settings and partitions. `configs` is empty if the caller may not describe them."""
 
     name: str
     configs: dict[str, str]

@@ -32,12 +32,13 @@ GLOBAL_UNICAST = ip_network("2000::/3")
 
 @dataclass(frozen=True, slots=True)
 class Entry:
-    """Without a network, it is for all public addresses. Without a port, for all ports."""
+    """One entry of the allow-list. Without a network, it covers all public addresses; without a port, all ports."""
 
     network: Network | None
     port: int | None
 
     def covers(self, address: Address, port: int) -> bool:
+        """Return whether the entry allows this address and port. A GUARDED address needs an entry no wider than its range."""
         if self.port not in (None, port):
             return False
         least_prefix = next((one.prefixlen for one in GUARDED if address in one), 0)
@@ -47,13 +48,19 @@ class Entry:
 
 
 class AllowList:
-    """Entries such as 10.2.0.0/16, 127.0.0.1:8080, [fd00::/8]:443 and public:443. Raises InvalidInput."""
+    """The addresses and ports to which a gateway may push.
+
+    Entries look like 10.2.0.0/16, 127.0.0.1:8080, [fd00::/8]:443 and public:443. Raises InvalidInput.
+    """
 
     def __init__(self, entries: Iterable[str]) -> None:
         self._entries = [_entry(text.strip()) for several in entries for text in several.split(",")]
 
     def permitted(self, resolved: str, port: int) -> Address | None:
-        """The address to connect to, if it may be called. An address that wraps one of IPv4 needs both to be allowed."""
+        """Return the address to connect to if the list allows it, else None.
+
+        If an IPv6 address embeds an IPv4 address, both must be allowed.
+        """
         address = ip_address(resolved)
         if isinstance(address, IPv6Address):
             address = address.ipv4_mapped or address
@@ -64,6 +71,7 @@ class AllowList:
 
 
 def _wrapped(address: Address) -> list[IPv4Address]:
+    """Return the IPv4 addresses that an IPv6 address embeds, as in NAT64, 6to4 or Teredo."""
     if isinstance(address, IPv4Address) or address.is_loopback:
         return []
     if any(address in network for network in ENDING_IN_IPV4):

@@ -42,7 +42,10 @@ THREADS_MAX = 256  # one for each leader, and one more
 
 
 class Delivery:
-    """The `Pusher` awaits `run`, calls `confirm` again and again, and at last `stop`."""
+    """Pushes the records of one subscription to its URL, as a member of its share group.
+
+    The `Pusher` awaits `run`, calls `confirm` periodically, and finally calls `stop`.
+    """
 
     def __init__(
         self, admin: Admin, subscription: Subscription, secrets: Secrets, receiver: Receiver, reports: Reports, metrics: Metrics
@@ -67,7 +70,10 @@ class Delivery:
         self._confirmed_until = 0.0
 
     def confirm(self, subscription: Subscription, secrets: Secrets, *, until: float) -> None:
-        """Without another confirmation, it stops at that time: the subscription may be paused or deleted by then."""
+        """Update the subscription and its secrets, and allow the delivery to continue until the loop time `until`.
+
+        Without another confirmation it stops then, because the subscription may have been paused or deleted.
+        """
         self.subscription, self.secrets, self._confirmed_until = subscription, secrets, until
         if self._expiry is not None:
             self._expiry.cancel()
@@ -84,6 +90,7 @@ class Delivery:
         self._needs_attention.set()
 
     async def run(self) -> None:
+        """Deliver records until `stop` is called. While the receiver is unreachable, probe it with a growing pause."""
         pause_s = RETRY_S
         try:
             while not self._is_stopped:
@@ -124,7 +131,10 @@ class Delivery:
     # --- the group
 
     def _has_members(self) -> bool:
-        """If other gateways reach the receiver, the failures of this one must not replace theirs."""
+        """Return whether the subscription's group has members, that is, whether other gateways reach the receiver.
+
+        If they do, the connection failures of this gateway must not replace their reports.
+        """
         try:
             group = self._admin.groups.find(self.subscription.name)
         except AdminError:
@@ -132,6 +142,7 @@ class Delivery:
         return group is not None and bool(group.members)
 
     async def _take_part(self) -> None:
+        """Join the group and deliver records until the delivery stops or the receiver stays unreachable; then leave."""
         member = Member(self._admin, self.subscription.name, self.subscription.topic)
         async with asyncio.TaskGroup() as self._tasks:
             probing = self._tasks.create_task(self._keep_probing())
@@ -152,15 +163,21 @@ class Delivery:
             await self.in_thread(member.leave)
 
     def _is_still_running(self) -> bool:
-        """Checked as a member. Before that, the group may have been deleted, and a new one would begin at the topic's start."""
+        """Return whether the cluster still has this subscription in the running state.
+
+        This is checked after joining. Before that, the group may have been deleted, and a new one would begin at the topic's
+        start.
+        """
         found = find_subscription(self._admin, self.subscription.name)
         return found is not None and (found.id, found.state) == (self.subscription.id, RUNNING)
 
     @property
     def _is_cut_off(self) -> bool:
+        """Whether the receiver has been unreachable for longer than UNREACHABLE_S."""
         return self._unreachable_since is not None and self._loop.time() - self._unreachable_since > UNREACHABLE_S
 
     async def _follow_leaders(self, member: Member, tasks: asyncio.TaskGroup) -> None:
+        """Give each assigned partition to the feed of its current leader, and start feeds for new leaders."""
         name = self.subscription.topic
         metadata = await self.in_thread(partial(read_metadata, self._admin.transport, [name]))
         if (topic := metadata.topics.get(name)) is None:
@@ -181,6 +198,7 @@ class Delivery:
             feed.assign(led.get(address, ()))
 
     async def _drain(self) -> None:
+        """Give the open requests DRAIN_S to finish, cancel the rest, and close the feeds."""
         self._tasks = None
         if self._posts:
             for late in (await asyncio.wait(self._posts, timeout=DRAIN_S))[1]:
@@ -201,12 +219,16 @@ class Delivery:
         return self._loop.run_in_executor(self._threads, work)
 
     def demand(self, feed: Feed) -> int:
-        """Nothing until half of the feed's stock is used: a node sends a whole batch for each part of it."""
+        """Return how many more records the feed should fetch.
+
+        It is 0 until half of the feed's queue is used, because a node sends a whole batch for each part of it.
+        """
         stock = 0 if self._tasks is None or self._unreachable_since else self._flow.stock(self._loop.time())
         waiting = self._waiting.stock_of(feed)
         return stock - waiting if waiting <= stock // 2 else 0
 
     def on_locked(self, feed: Feed, records: list[Locked]) -> None:
+        """Queue newly locked records for sending. Those that the filter excludes are acknowledged at once."""
         for locked in records:
             if is_wanted(locked.record, self.subscription.filter):
                 self._waiting.add(feed, locked)
@@ -224,6 +246,7 @@ class Delivery:
     # --- the requests
 
     def _dispatch(self) -> None:
+        """Start a request for each waiting record that the flow control allows now."""
         if self._tasks is None or self._is_stopped or self._loop.time() >= self._confirmed_until:
             return
         self._flow.limit_max = self.subscription.concurrency_max
@@ -238,7 +261,7 @@ class Delivery:
             self._timer = self._loop.call_later(PAUSE_MIN_S, self._on_timer)
 
     def _on_timer(self) -> None:
-        """A pause may have ended, or an open request may count as slow by now."""
+        """Dispatch again: a pause may have ended, or an open request may count as slow by now."""
         self._timer = None
         self._dispatch()
 
@@ -250,9 +273,10 @@ class Delivery:
         try:
             await self._send(feed, locked)
         finally:
-            self._flow.end(locked)  # at once: the record may wait for its next request already
+            self._flow.end(locked)  # at once: the record may already be queued for its next request
 
     async def _send(self, feed: Feed, locked: Locked) -> None:
+        """Post one record to the receiver, and accept, release, reject or requeue it according to the result."""
         began_at, wall_s = self._loop.time(), time.time()
         message = message_of(self.subscription, locked, self.secrets.valid_at(wall_s), wall_s, self._origins)
         if message.header_bytes > HEADER_BYTES_MAX:
@@ -296,7 +320,7 @@ class Delivery:
             if status in OVERLOADED:
                 self._flow.on_failure(locked.place, began_at=began_at, now=self._loop.time(), retry_after_s=wait_s)
             self._fail(locked, f"status {status}{'; redirects are not followed' if status < 400 else ''}")
-            # It stays locked meanwhile, so that no other gateway sends it too early.
+            # The record stays locked meanwhile, so that no other gateway sends it too early.
             self._loop.call_later(wait_s, feed.settle, locked, Acknowledgment.RELEASE)
 
     def _finish(self, feed: Feed, locked: Locked) -> None:
@@ -304,5 +328,6 @@ class Delivery:
         feed.settle(locked, Acknowledgment.ACCEPT)
 
     def _fail(self, locked: Locked, reason: str) -> None:
+        """Report a failed attempt to deliver the record."""
         partition, offset = locked.place
         self._reports.on_failure(f"partition {partition}, offset {offset}, attempt {locked.attempt}: {reason}")

@@ -13,8 +13,8 @@ from .holding import Acknowledgments, Holding
 
 T = TypeVar("T")
 
-IDLE_WAIT_S = 1.0  # at the node, while no record is held
-BUSY_WAIT_S = 0.25  # here, while one is: a request that waited at the node would delay its acknowledgment
+IDLE_WAIT_S = 1.0  # how long a fetch waits at the node while no record is held
+BUSY_WAIT_S = 0.25  # the wait here while records are held: a fetch that waited at the node would delay acknowledgments
 RETRY_S = 0.5
 GATHER_S = 0.002
 LAST_EXCHANGES = 3  # open the session, renew, acknowledge
@@ -31,7 +31,10 @@ class Consumer(Protocol):
 
 
 class Feed:
-    """Its owner calls `assign`, awaits `run`, and calls `close`. All feeds of a member share `holdings`, by partition."""
+    """A share session with one node, which fetches records, renews their locks and acknowledges them.
+
+    Its owner calls `assign`, awaits `run`, and calls `close`. All feeds of a member share `holdings`, by partition.
+    """
 
     def __init__(self, consumer: Consumer, connect: Callable[[], Session], holdings: Mapping[int, Holding]) -> None:
         self._consumer, self._connect, self._holdings = consumer, connect, holdings
@@ -40,6 +43,7 @@ class Feed:
         self._is_closed = False
 
     def assign(self, partitions: Collection[int]) -> None:
+        """Set the partitions that this node leads. The locks of added and removed partitions become uncertain."""
         for number in self._led.keys() ^ set(partitions):
             self._holdings[number].doubt()
             self._changed.set()
@@ -48,14 +52,15 @@ class Feed:
             holding.wake = self._changed.set
 
     def begin(self, locked: Locked) -> bool:
-        """Whether a request may begin. If the lock is in doubt, the record comes to `on_locked` again."""
+        """Return whether the record may be posted now. If its lock is uncertain, it is passed to `on_locked` again later."""
         return self._holdings[locked.place.partition].begin(locked)
 
     def settle(self, locked: Locked, acknowledgment: Acknowledgment) -> None:
+        """Queue the record's acknowledgment for the next exchange with its leader."""
         self._holdings[locked.place.partition].settle(locked, acknowledgment)
 
     def close(self) -> None:
-        """`run` sends the last acknowledgments, and returns. The other locks end."""
+        """Make `run` send the last acknowledgments and return. The remaining locks are released."""
         self._is_closed = True
         self._changed.set()
 
@@ -73,7 +78,10 @@ class Feed:
             await self._wait(RETRY_S)
 
     async def _serve(self, session: Session) -> None:
-        """The session also stays open without partitions: its end would release the locks of one that has just returned."""
+        """Exchange records and acknowledgments with the node until the feed is closed.
+
+        The session stays open even without partitions: closing it would release the locks of a partition that has just returned.
+        """
         while not self._is_closed:
             self._changed.clear()
             answer = await self._exchange(session)
@@ -90,7 +98,7 @@ class Feed:
         return any(one.held or one.is_in_doubt for one in self._led.values())
 
     async def _exchange(self, session: Session) -> Answer | None:
-        """None if there is nothing to say or to request."""
+        """Send due acknowledgments and fetch records in one request. Return None if there is nothing to send or fetch."""
         now = asyncio.get_running_loop().time()
         sent = {number: due for number, one in self._led.items() if session.is_open and (due := one.due(now))}
         certain = [number for number, one in self._led.items() if not one.is_in_doubt]
@@ -106,13 +114,17 @@ class Feed:
         return answer
 
     def _room(self) -> int:
+        """Return how many records may be fetched now, within the demand and the memory limits."""
         held = [locked for one in self._led.values() for locked in one.held.values()]
         if self._is_closed or sum(one.size for one in held) >= HELD_BYTES_MAX:
             return 0
         return max(0, min(self._consumer.demand(self), HELD_MAX - len(held)))
 
     def _conclude(self, sent: Mapping[int, Acknowledgments], answer: Answer, now: float) -> None:
-        """If a partition has moved meanwhile, its new feed repeats what was sent."""
+        """Apply the node's response to the acknowledgments that were sent.
+
+        If a partition has moved, its new feed resends them.
+        """
         for number in (sent.keys() | answer.errors.keys()) & self._led.keys():
             holding, error = self._led[number], answer.errors.get(number)
             if error is not None and not (holding.is_in_doubt and error.code is ErrorCode.invalid_record_state):
@@ -120,6 +132,7 @@ class Feed:
             holding.on_answer(sent.get(number, {}), None if error is None else error.code, now, answer.lock_s)
 
     def _take(self, answer: Answer, now: float) -> None:
+        """Add the fetched records to their holdings, and pass them to the consumer with any postponed ones."""
         new = [one for one in answer.locked if self._holdings[one.place.partition].add(one, now, answer.lock_s)]
         for place, acknowledgment in answer.settled.items():
             self._holdings[place.partition].settled[place] = acknowledgment
@@ -128,7 +141,7 @@ class Feed:
         self._consumer.on_locked(self, [locked for one in self._led.values() for locked in one.resume()] + new)
 
     async def _wait(self, seconds: float) -> None:
-        """Until a record is settled, and a moment more: each exchange costs the cluster a write."""
+        """Wait up to `seconds` for a change, such as a settled record, and then GATHER_S more: each exchange costs a write."""
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(seconds):
                 await self._changed.wait()

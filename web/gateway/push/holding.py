@@ -19,18 +19,21 @@ Acknowledgments = Mapping[RecordPosition, Acknowledgment]
 
 
 class Holding:
-    """Lives as long as the gateway's member. The feed of the partition's leader serves it."""
+    """The locked records of one partition, and their acknowledgments that the leader has not confirmed.
+
+    It lasts as long as the gateway's membership in the group. The feed of the partition's leader serves it.
+    """
 
     def __init__(self) -> None:
-        self.held: dict[RecordPosition, Locked] = {}
-        self.settled: dict[RecordPosition, Acknowledgment] = {}  # until a leader has decided on them
-        self.is_in_doubt = False
-        self.wake: Callable[[], None] = lambda: None  # its feed
+        self.held: dict[RecordPosition, Locked] = {}  # locked records that are not settled yet
+        self.settled: dict[RecordPosition, Acknowledgment] = {}  # acknowledgments, until a leader has answered them
+        self.is_in_doubt = False  # the locks may have been lost, so no request may begin
+        self.wake: Callable[[], None] = lambda: None  # wakes the partition's feed
         self._postponed: list[Locked] = []
         self._renew_at = self._rests_until = 0.0
 
     def add(self, locked: Locked, now: float, lock_s: float) -> bool:
-        """False if the record is still here: a node that has lost its locks hands it out again."""
+        """Hold a fetched record. Return False if it is already here: a node that has lost its locks hands it out again."""
         if locked.place in self.held or locked.place in self.settled:
             return False
         if not self.held:
@@ -39,7 +42,7 @@ class Holding:
         return True
 
     def begin(self, locked: Locked) -> bool:
-        """Whether a request may begin. In doubt, the record is kept for `resume`."""
+        """Return whether the record may be posted now. While the locks are in doubt, the record is postponed for `resume`."""
         if self.held.get(locked.place) is not locked:
             return False
         if self.is_in_doubt:
@@ -47,29 +50,36 @@ class Holding:
         return not self.is_in_doubt
 
     def resume(self) -> list[Locked]:
+        """Remove and return the postponed records, unless the locks are still in doubt."""
         if self.is_in_doubt:
             return []
         postponed, self._postponed = self._postponed, []
         return postponed
 
     def settle(self, locked: Locked, acknowledgment: Acknowledgment) -> None:
+        """Queue the acknowledgment of a held record, and wake the feed."""
         if self.held.get(locked.place) is locked:
             del self.held[locked.place]
             self.settled[locked.place] = acknowledgment
             self.wake()
 
     def doubt(self) -> None:
+        """Mark the locks as uncertain after an error or a change of leader, and make their renewal due."""
         self.is_in_doubt = bool(self.held or self.settled)
         self._renew_at = self._rests_until = 0.0
 
     def due(self, now: float) -> Acknowledgments:
-        """In doubt, renewals go alone: a repeated acknowledgment can be refused although the locks remain."""
+        """Return the acknowledgments and lock renewals to send now.
+
+        In doubt, renewals are sent alone: a repeated acknowledgment can be refused although the locks remain.
+        """
         if now < self._rests_until:
             return {}
         renewals = dict.fromkeys(self.held if now >= self._renew_at else (), Acknowledgment.RENEW)
         return renewals if renewals and self.is_in_doubt else self.settled | renewals
 
     def on_answer(self, sent: Acknowledgments, error: ErrorCode | None, now: float, lock_s: float) -> None:
+        """Update the records and the doubt about their locks from the leader's response to `sent`."""
         if error in UNDECIDED:
             rests = self.is_in_doubt
             self.doubt()

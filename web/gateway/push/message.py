@@ -1,4 +1,4 @@
-"""A record as a request: signed as Standard Webhooks, and by the bindings of CloudEvents if it is one.
+"""Builds the HTTP request for a record: signed as in Standard Webhooks, and with the headers of a CloudEvent if it is one.
 
 No byte of a record reaches a header unless it is percent-encoded, or has matched a pattern of printable ASCII.
 """
@@ -23,6 +23,8 @@ Header = tuple[str, str]
 
 
 class Message(NamedTuple):
+    """The headers and the body of the HTTP request for one record."""
+
     headers: Sequence[Header]
     body: bytes
 
@@ -32,7 +34,10 @@ class Message(NamedTuple):
 
 
 def is_wanted(record: Record, conditions: Sequence[tuple[str, str]]) -> bool:
-    """Each name needs a header with one of its values. A value that ends in * is a prefix."""
+    """Return whether the record passes a filter of (header name, value) conditions.
+
+    Each name needs a header with one of its values. A value that ends in * is a prefix.
+    """
     met = {name for name, wanted in conditions for key, value in record.headers if key == name and _matches(value, wanted)}
     return all(name in met for name, _ in conditions)
 
@@ -40,6 +45,7 @@ def is_wanted(record: Record, conditions: Sequence[tuple[str, str]]) -> bool:
 def message_of(
     subscription: Subscription, locked: Locked, secrets: Sequence[str], wall_s: float, origins: Origins | None = None
 ) -> Message:
+    """Build the signed HTTP request that delivers a record."""
     record, (partition, offset) = locked.record, locked.place
     topic_id = subscription.topic_id if origins is None else origins.of(subscription.topic_id, locked.place)
     message_id, body = webhook_id(subscription.name, topic_id, locked.place, record, secrets), record.value or b""
@@ -62,8 +68,9 @@ def message_of(
 
 
 def _headers_of(record: Record, content_type: str) -> Iterator[Header]:
+    """Convert the record's headers to HTTP headers."""
     is_event = any(name == "ce_specversion" for name, _ in record.headers)
-    single = {} if is_event else {"content-type": content_type}  # there it is an attribute, which must not be invented
+    single = {} if is_event else {"content-type": content_type}  # in an event it is an attribute, which must not be invented
     for name, given in record.headers:
         value = given or b""
         if is_event and name == "ce_datacontenttype":  # the binding for HTTP has it only as Content-Type

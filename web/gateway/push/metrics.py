@@ -9,7 +9,7 @@ LAGS_S = (0.1, 0.5, 1, 10, 60, 600, 3600)
 
 
 class Metrics:
-    """Owned by the `Pusher`. Any thread may read `registry`."""
+    """The Prometheus metrics of push deliveries. Owned by the `Pusher`; any thread may read `registry`."""
 
     def __init__(self) -> None:
         self.registry = registry = CollectorRegistry()
@@ -32,7 +32,7 @@ class Metrics:
         )
 
     def add(self, name: str) -> None:
-        """The series begin at 0, so that Prometheus sees the first failure as an increase."""
+        """Create a subscription's series at 0, so that Prometheus sees the first failure as an increase."""
         for outcome in OUTCOMES:
             self._attempts.labels(name, outcome)
         self._durations.labels(name)

@@ -8,7 +8,10 @@ INTERVAL_S = 30.0  # between two reports of an outage: each is a write to the me
 
 
 class Outages:
-    """What one gateway has seen of one receiver. Times are Unix times, because any gateway can end the outage of another."""
+    """Tracks whether a receiver is down, from the results that one gateway sees.
+
+    Times are Unix times, because any gateway can end an outage that another has reported.
+    """
 
     def __init__(self) -> None:
         self._present: Outage | None = None
@@ -29,7 +32,10 @@ class Outages:
         self._on_failure(CONNECTIONS, now)
 
     def on_refused(self, now: float, place: RecordPosition, *, is_retry: bool) -> None:
-        """One record alone says nothing about the receiver. Neither does one that fails again after another was accepted."""
+        """Note a failed request, and begin an outage if different records have failed.
+
+        One record alone says nothing about the receiver. Neither does one that fails again after another was accepted.
+        """
         self.on_connected(now)
         if self._present is not None or not is_retry or not self._worked_at[REQUESTS]:
             self._suspect = self._suspect or place
@@ -37,7 +43,7 @@ class Outages:
                 self._on_failure(REQUESTS, now)
 
     def to_store(self, stored: Outage | None, now: float) -> Outage | None:
-        """What the cluster should have instead of `stored`."""
+        """Return the outage that the cluster should store instead of `stored`, or None for no outage."""
         if stored is not None:
             self._due_at = max(self._due_at, now)  # if a user clears it, only another failure brings it back
             return None if self._worked_at[stored.of] * 1000 > stored.since_ms + 1 else stored

@@ -39,13 +39,18 @@ Wanted = Mapping[str, tuple[Subscription, Secrets]]
 
 
 class Running(NamedTuple):
+    """A started delivery with its reports and its task."""
+
     delivery: Delivery
     reports: Reports
     task: asyncio.Task[None]
 
 
 class Pusher:
-    """A context manager with a thread of its own. `servers` has the credentials with which it reads all subscribed topics."""
+    """Runs the deliveries of all push subscriptions on its own thread, inside a `with` statement.
+
+    `servers` has the credentials with which it reads all subscribed topics.
+    """
 
     def __init__(
         self, servers: Servers | str, allow_list: AllowList, *, resolve: Resolver = resolve_by_system, poll_s: float = POLL_S
@@ -60,7 +65,7 @@ class Pusher:
         self._thread = threading.Thread(target=self._main, name="pusher", daemon=True)
 
     def __enter__(self) -> Self:
-        """Raises AdminError if the cluster refuses the gateway. One that is unavailable is waited for."""
+        """Start the thread. Raises AdminError if the cluster refuses the gateway; an unavailable cluster is retried later."""
         try:
             subscription_names(self._admin)
         except AdminError as error:
@@ -71,13 +76,13 @@ class Pusher:
         return self
 
     def __exit__(self, *_: object) -> None:
-        """Open requests get a few seconds to finish."""
+        """Stop all deliveries. Open requests get a few seconds to finish."""
         self._stopping.set()
         self._thread.join(STOP_S)
         self._admin.close()
 
     def check(self) -> None:
-        """Raises the error that has ended the thread, if there is one."""
+        """Raise the error that has ended the thread, if there is one."""
         if self._ended.done():
             self._ended.result()
 
@@ -112,7 +117,10 @@ class Pusher:
             await self._store_outages()
 
     def _read(self) -> Wanted | None:
-        """None if the cluster does not respond, or refuses. The deliveries go on until their last confirmation expires."""
+        """Return the running subscriptions with their secrets, or None if the cluster does not respond or refuses.
+
+        After None, the deliveries continue until their last confirmation expires.
+        """
         try:
             found, errors = read_subscriptions(self._admin, subscription_names(self._admin))
             wanted, more = read_with_secrets(self._admin, [name for name, one in found.items() if one.state == RUNNING])
@@ -126,11 +134,13 @@ class Pusher:
         return {name: one for name, one in wanted.items() if one[0].state == RUNNING}
 
     def _complain(self, complaints: set[str]) -> None:
+        """Log the warnings that the previous poll did not have."""
         for new in sorted(complaints - self._complaints):
             log.warning("%s", new)
         self._complaints = complaints
 
     def _adjust(self, wanted: Wanted, until: float) -> None:
+        """Start, confirm and stop deliveries so that they match the wanted subscriptions."""
         for name, (delivery, _, _) in self._running.items():
             if name in wanted and _identity(wanted[name][0]) == _identity(delivery.subscription):
                 delivery.confirm(*wanted[name], until=until)
@@ -145,7 +155,10 @@ class Pusher:
             self._running[name] = Running(delivery, reports, asyncio.create_task(delivery.run()))
 
     async def _store_reports(self) -> None:
-        """Also forgets the deliveries that have ended. One that has got 410 does not begin again before that is stored."""
+        """Write the due failure reports to the cluster, and remove the deliveries that have ended.
+
+        A delivery that has got status 410 does not restart before that is stored.
+        """
         for name, (delivery, reports, task) in list(self._running.items()):
             has_ended = task.done()
             if (report := reports.take(asyncio.get_running_loop().time())) is not None:
@@ -173,5 +186,5 @@ class Pusher:
 
 
 def _identity(subscription: Subscription) -> tuple[str, ...]:
-    """What cannot change while a delivery runs."""
+    """Return the fields of a subscription whose change requires a new delivery."""
     return subscription.id, subscription.topic_id, subscription.url

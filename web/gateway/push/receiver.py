@@ -32,11 +32,11 @@ REQUEST_TIMEOUT = 408
 
 
 class Unreachable(Exception):
-    """Nothing was sent."""
+    """No connection to the receiver could be made, so nothing was sent."""
 
 
 class NoResponse(Exception):
-    """The receiver may have got the request."""
+    """No valid response arrived. The receiver may have got the request."""
 
 
 class Response(NamedTuple):
@@ -49,7 +49,7 @@ def resolve_by_system(host: str) -> list[str]:
 
 
 class CountingReader(asyncio.StreamReader):
-    """`arrived` counts bytes, read or not."""
+    """A stream reader that counts in `arrived` all bytes that it receives, read or not."""
 
     arrived = 0
 
@@ -60,7 +60,7 @@ class CountingReader(asyncio.StreamReader):
 
 @dataclass(slots=True, eq=False)
 class Line:
-    """One connection. `received` counts the bytes of the present response."""
+    """One HTTP/1.1 connection to a receiver. `received` counts the bytes of the current response."""
 
     reader: CountingReader
     transport: asyncio.Transport
@@ -69,7 +69,7 @@ class Line:
 
     @property
     def is_quiet(self) -> bool:
-        """It is open, and nothing has followed the last response. Such bytes would be taken for the next one."""
+        """Whether the connection is open and no bytes have followed the last response. They would be taken for the next one."""
         return self.reader.arrived == self.received and not self.reader.at_eof() and not self.transport.is_closing()
 
     async def next_event(self) -> object:
@@ -88,7 +88,7 @@ class Line:
 
 
 class Receiver:
-    """Owned and closed by a `Delivery`."""
+    """The HTTP client for a subscription's URL, with a pool of idle connections. Owned and closed by a `Delivery`."""
 
     def __init__(self, url: str, allowed: AllowList, resolve: Resolver) -> None:
         parts = urlsplit(url)
@@ -100,12 +100,15 @@ class Receiver:
         self._idle: dict[Line, asyncio.TimerHandle] = {}
 
     async def probe(self) -> None:
-        """Raises Unreachable. The connection is not kept: it would block a receiver that serves one at a time."""
+        """Check that the receiver accepts connections. Raises Unreachable.
+
+        The connection is not kept: it would block a receiver that serves one at a time.
+        """
         if not any(line.is_quiet for line in self._idle):
             (await self._connect()).close()
 
     async def post(self, message: Message, timeout_s: float) -> Response:
-        """Raises Unreachable and NoResponse."""
+        """POST the message, on an idle connection if there is one, and return the response. Raises Unreachable and NoResponse."""
         try:
             if (line := self._take()) is not None:
                 try:  # the receiver may close an idle connection just now, with that status or with none
@@ -174,6 +177,7 @@ class Receiver:
         line.close()
 
     def _take(self) -> Line | None:
+        """Remove a usable connection from the pool and return it, or None."""
         while self._idle:
             line, expiry = self._idle.popitem()
             expiry.cancel()
@@ -184,7 +188,7 @@ class Receiver:
 
 
 async def _is_reusable(line: Line) -> bool:
-    """Reads the body. The status counts, whatever happens to it."""
+    """Discard the response's body, and return whether the connection can be reused. The status counts in either case."""
     try:
         async with asyncio.timeout(BODY_S):
             while isinstance(await line.next_event(), h11.Data):

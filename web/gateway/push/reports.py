@@ -7,12 +7,17 @@ PASSING_S = 30.0  # longer than a failover
 
 
 class Report(NamedTuple):
+    """A failure to store in the cluster. With `disables`, it also disables the subscription."""
+
     reason: str
     disables: bool
 
 
 class Reports:
-    """The first failure is due at once. While failures go on, the time between two reports doubles."""
+    """Keeps the newest failure of a subscription, and limits how often one is stored.
+
+    The first failure is due at once. While failures go on, the time between two reports doubles.
+    """
 
     def __init__(self) -> None:
         self._newest: Report | None = None
@@ -21,7 +26,7 @@ class Reports:
         self._trouble_began_at = self._trouble_seen_at = float("-inf")
 
     def on_trouble(self, reason: str, now: float) -> None:
-        """An error of the cluster that may pass. It is a failure only if it lasts."""
+        """Note a retriable error of the cluster. It becomes a failure only if such errors last longer than PASSING_S."""
         if now - self._trouble_seen_at > PASSING_S:
             self._trouble_began_at = now
         self._trouble_seen_at = now
@@ -33,9 +38,11 @@ class Reports:
             self._newest = Report(reason, disables=False)
 
     def on_gone(self, reason: str) -> None:
+        """Note a failure that disables the subscription. It is due at once."""
         self._newest = Report(reason, disables=True)
 
     def take(self, now: float) -> Report | None:
+        """Remove and return the newest report if it is due, else None."""
         if self._newest is None or (now < self._due_at and not self._newest.disables):
             return None
         is_new_trouble = now > self._due_at + INTERVAL_MAX_S

@@ -12,7 +12,10 @@ PASSED_MAX = 100
 
 
 class Waiting(Generic[Source]):
-    """Of one subscription in one gateway. Each record comes with its source, which bounds their number."""
+    """The queues of new and retried records of one subscription in one gateway.
+
+    Each record comes with its source, which bounds their number.
+    """
 
     def __init__(self) -> None:
         self._new: deque[tuple[Source, Locked]] = deque()
@@ -23,7 +26,11 @@ class Waiting(Generic[Source]):
         return bool(self._new or self._retries)
 
     def stock_of(self, source: Source) -> int:
-        """A node hands out its oldest records first. The first retries do not count, so that newer records are fetched, too."""
+        """Return how many queued records count against the source's limit.
+
+        A node hands out its oldest records first. The first PASSED_MAX retries do not count, so that newer records are fetched,
+        too.
+        """
         return self._counts[source, False] + max(0, self._counts[source, True] - PASSED_MAX)
 
     def add(self, source: Source, locked: Locked) -> None:
@@ -31,6 +38,7 @@ class Waiting(Generic[Source]):
         self._counts[source, locked.is_retry] += 1
 
     def take(self, *, may_retry: bool, prefers_new: bool) -> tuple[Source, Locked] | None:
+        """Remove and return the next record with its source, or None. Retries go first, unless the arguments say otherwise."""
         retries_now = may_retry and self._retries and not (prefers_new and self._new)
         if not (queue := self._retries if retries_now else self._new):
             return None
