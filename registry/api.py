@@ -21,7 +21,7 @@ PREFIXES = re.compile(r"/apis/ccompat/v[678]|/integrations/confluent/[^/]+")  # 
 
 
 class Access(Enum):
-    """What a client must be allowed to do with the subject; with all of them, if the path names none."""
+    """The permission that a client needs on the subject of a request; on all subjects if the path names none."""
 
     READ = "read"
     REGISTER = "register"
@@ -30,6 +30,8 @@ class Access(Enum):
 
 
 class Route(Value, frozen=True):
+    """One method and path of the HTTP API, with the function that decides the request and the permission that it needs."""
+
     method: str
     path: str
     decide: Callable[[State, Call], Decision]
@@ -92,7 +94,10 @@ PATTERNS = [(re.compile(re.sub(r"\{(\w+)\}", r"(?P<\1>[^/]*)", route.path)), rou
 
 
 def find_route(method: str, raw_path: str, call: Call) -> tuple[Route, Call]:
-    """`raw_path` is still encoded: the name of a subject can contain a slash. Raises RegistryError."""
+    """Return the route for a request, and the call with the path's parameters filled in.
+
+    `raw_path` is still percent-encoded, because the name of a subject can contain a slash. Raises RegistryError.
+    """
     prefix = PREFIXES.match(raw_path)
     path = raw_path[prefix.end() if prefix else 0 :].rstrip("/")
     context = ""
@@ -112,7 +117,7 @@ def find_route(method: str, raw_path: str, call: Call) -> tuple[Route, Call]:
 
 
 def _within(call: Call, context: str) -> Call:
-    """The same request about a subject of the context. A subject that names its own context stays."""
+    """Return the call with its subjects qualified by the context. A subject that names its own context is unchanged."""
     context = context.strip(":")
     if not context:
         return call

@@ -11,7 +11,10 @@ KEY_FIELDS = ("resourceName", "resourceNamespace", "resourceType", "associationT
 
 @dataclass(frozen=True, slots=True)
 class Association:
-    """The resource is the topic. Its namespace is the cluster, and its id stays if the topic is deleted and made again."""
+    """A link between a topic, the resource, and the subject that has the schemas of its keys or values.
+
+    The resource's namespace is the cluster. Its id stays if the topic is deleted and created again.
+    """
 
     resource_name: str
     resource_namespace: str
@@ -27,11 +30,12 @@ class Association:
 
     @property
     def key(self) -> str:
-        """For the key of its record."""
+        """The text that identifies the association in the key of its record in `_schemas`."""
         return json.dumps([self.body[name] for name in KEY_FIELDS])
 
     @property
     def body(self) -> dict[str, Any]:
+        """The association as a JSON object for responses."""
         return {
             "subject": self.subject, "guid": self.guid, "resourceName": self.resource_name,
             "resourceNamespace": self.resource_namespace, "resourceId": self.resource_id, "resourceType": self.resource_type,
@@ -41,13 +45,13 @@ class Association:
 
     @property
     def value(self) -> dict[str, Any]:
-        """Of its record."""
+        """The association as the JSON value of its record in `_schemas`."""
         held = {name: value for name, value in self.body.items() if name != "updateTs"}
         return {"tenant": "default"} | held | {"ts": self.changed_ms}
 
     @classmethod
     def read(cls, value: Mapping[str, Any]) -> "Association":
-        """From the value of a record. Raises KeyError, ValueError or TypeError."""
+        """Build an association from the value of its record. Raises KeyError, ValueError or TypeError."""
         name, namespace, resource_type, association_type, subject = (str(value[key]) for key in KEY_FIELDS)
         changed_ms = int(value.get("ts") or 0)
         return cls(

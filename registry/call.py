@@ -1,4 +1,4 @@
-"""A request to the registry, and what is decided about it."""
+"""The input and the output of a route: a parsed request, and the decision about it."""
 
 import json
 import sys
@@ -17,7 +17,10 @@ DEPTH_MAX = 100  # of a body. A schema is a text in it
 
 @dataclass(frozen=True, slots=True)
 class Call:
-    """`path` has the parts of the path that vary; `query` all values of each name."""
+    """A parsed HTTP request, with the facts about the node that a route needs.
+
+    `path` has the parameters of the path, and `query` all values of each query parameter.
+    """
 
     path: Mapping[str, str] = field(default_factory=dict)
     query: Mapping[str, Sequence[str]] = field(default_factory=dict)
@@ -29,13 +32,15 @@ class Call:
     topic_context: str = ""  # of the topic after which the subject in the query is named, if it has one
 
     def flag(self, name: str) -> bool:
+        """Return whether the query parameter is `true`, in any letter case."""
         return self.text(name).lower() == "true"
 
     def text(self, name: str) -> str:
-        """The last value of the query; empty if there is none."""
+        """Return the last value of the query parameter; empty if there is none."""
         return (self.query.get(name) or [""])[-1]
 
     def number(self, name: str, default: int) -> int:
+        """Return the query parameter as an integer, or `default` if it is missing. Raises RegistryError."""
         text = self.text(name)
         try:
             return int(text) if text else default
@@ -43,7 +48,7 @@ class Call:
             raise RegistryError(Code.NOT_FOUND, f"{name}={text} is no number") from None
 
     def object(self) -> dict[str, Any]:
-        """The body. Raises RegistryError if it is no JSON object."""
+        """Parse the body as a JSON object. Raises RegistryError if it is not one."""
         try:
             value = json.loads(self.body)
             check_depth(value, DEPTH_MAX)
@@ -58,7 +63,7 @@ class Call:
 
 
 class Decision(Value, frozen=True):
-    """The answer, as soon as the records are committed: all of them or none."""
+    """The result of a route: the response, and the records that must be committed, all or none, before it is sent."""
 
     body: Any
     records: tuple[Record, ...] = ()

@@ -1,9 +1,9 @@
-"""Whether a new schema may follow the earlier ones of its subject.
+"""Compatibility levels, and the check of a new schema against the earlier versions of its subject.
 
 BACKWARD   the new schema can read data of the latest one    consumers are upgraded first
 FORWARD    the latest schema can read data of the new one    producers are upgraded first
 FULL       both
-..._TRANSITIVE   as much, for all earlier versions
+..._TRANSITIVE   the same, for all earlier versions
 """
 
 from collections.abc import Mapping, Sequence
@@ -22,7 +22,10 @@ SHOWN_MAX = 10_000  # characters of an old schema in the reasons
 
 
 class Level(Enum):
-    """`reads_old`: the new schema must read data of the old one; `is_read`: the other way round."""
+    """A compatibility level: in which directions, and against which versions, a new schema is checked.
+
+    `reads_old`: the new schema must read data of the old one. `is_read`: the old schema must read data of the new one.
+    """
 
     NONE = (False, False, False)
     BACKWARD = (True, False, False)
@@ -39,6 +42,7 @@ class Level(Enum):
 
 
 def level_of(config: Mapping[str, Any]) -> Level:
+    """Return the compatibility level that a configuration names; BACKWARD if it names no valid one."""
     name = str(config.get("compatibilityLevel")).upper()
     return Level.__members__.get(name, Level.BACKWARD)  # another program may have written anything
 
@@ -46,7 +50,9 @@ def level_of(config: Mapping[str, Any]) -> Level:
 def reasons_against(
     state: State, subject: str, schema: Schema, earlier: Sequence[Version], config: Mapping[str, Any]
 ) -> list[str]:
-    """Why the schema is not compatible with the earlier versions, which are in order; empty if it is. Raises RegistryError.
+    """Return why the schema is incompatible with the earlier versions; empty if it is compatible.
+
+    `earlier` is in ascending order. Raises RegistryError.
 
     With a compatibility group, such as `major`, versions matter only if their metadata have the same value for this property.
     """
@@ -65,7 +71,7 @@ def reasons_against(
 
 
 def _reserved(state: State, subject: str, schema: Schema, latest: Sequence[Version]) -> list[str]:
-    """Names of fields that the metadata reserve stay reserved, and no field has them."""
+    """Return the violations of reserved field names: a name that is no longer reserved, or a field that has such a name."""
     names, parsed = _names(schema), parse(state, subject, schema)
     missing = [name for version in latest for name in sorted(_names(version.schema) - names)]
     return [
@@ -77,10 +83,12 @@ def _reserved(state: State, subject: str, schema: Schema, latest: Sequence[Versi
 
 
 def _names(schema: Schema) -> set[str]:
+    """Return the field names that the schema's metadata reserve."""
     return {name.strip() for name in (property_of(schema.metadata, RESERVED) or "").split(",")} - {""}
 
 
 def _compare(new: Parsed, schema: Schema, old: Parsed, version: Version, level: Level, *, is_lenient: bool) -> list[str]:
+    """Return the messages that say why the new schema is incompatible with one earlier version at this level."""
     if level is Level.NONE:
         return []
     if schema.type != version.schema.type:

@@ -48,7 +48,7 @@ class Code(IntEnum):
 
 
 class RegistryError(Exception):
-    """What a client gets instead of an answer."""
+    """An error that the client receives as the response, with one of Confluent's error codes."""
 
     def __init__(self, code: Code, message: str) -> None:
         super().__init__(message)
@@ -56,7 +56,7 @@ class RegistryError(Exception):
 
     @property
     def status(self) -> int:
-        """Of HTTP."""
+        """The HTTP status of the response."""
         return self.code if self.code < 1000 else self.code // 100
 
     @property

@@ -1,4 +1,4 @@
-"""One request to the registry, and its answer. Only the leader of `_schemas` decides."""
+"""The entry point of the registry: from one request to its response and its records. Only the leader of `_schemas` decides."""
 
 import json
 import sys
@@ -28,7 +28,7 @@ SMALL_BYTES_MAX = 64 << 10  # of a body
 
 
 class Cost(Enum):
-    """How long a decision can take. A request waits only for those of the same cost."""
+    """A class of requests by how long their decision can take. A request waits only for others of the same class."""
 
     READS = "reads"  # it parses no schema
     PARSES = "parses"  # stored schemas, and a small one of its own
@@ -37,7 +37,10 @@ class Cost(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Request:
-    """`path` is still encoded. With `takes_all`, the client accepts properties that older registries do not send."""
+    """An HTTP request to the registry, not yet parsed.
+
+    `path` is still percent-encoded. With `takes_all`, the client accepts properties that older registries do not send.
+    """
 
     method: str
     path: str
@@ -51,7 +54,10 @@ class Request:
 
     @property
     def can_repeat(self) -> bool:
-        """Whether it does the same if it has been done already: a schema is registered once, but deleted with another answer."""
+        """Whether the request can safely be sent again.
+
+        A repeated registration has the same response, a repeated deletion has not.
+        """
         return self.method != "DELETE"
 
     @property
@@ -66,7 +72,7 @@ class Request:
 
 @dataclass(frozen=True, slots=True)
 class Answer:
-    """`about` are subjects of which the client must be allowed to read one."""
+    """An HTTP response of the registry. The client must be allowed to read one of the subjects in `about`, if there are any."""
 
     status: int
     body: bytes
@@ -87,7 +93,7 @@ def decide(
     context_of_topic: Callable[[str], str] = lambda _topic: "",
     tenants: Tenants | None = None,
 ) -> tuple[Answer, tuple[Record, ...]]:
-    """The answer, and the records that must be committed before it is sent."""
+    """Route and decide a request. Return the response, and the records that must be committed before it is sent."""
     if request.method == QUESTION:
         return Answer(200, rendered(answer_question(state, request.body))), ()
     try:
@@ -108,4 +114,5 @@ def decide(
 
 
 def rendered(body: Any) -> bytes:
+    """Serialize a response body as compact JSON in UTF-8."""
     return json.dumps(body, separators=(",", ":"), ensure_ascii=False).encode(errors="replace")

@@ -1,4 +1,4 @@
-"""The kinds of schemas: a new one is a new entry of FORMATS. Also, how a schema finds those that it refers to."""
+"""The schema formats, and the parsing of a schema with those that it references. A new format is a new entry of FORMATS."""
 
 from functools import lru_cache
 
@@ -20,7 +20,7 @@ FORMATS: dict[str, Format] = {AVRO: AvroSchema, JSON: JsonSchema, PROTOBUF: Prot
 
 
 def check_size(schema: Schema, bytes_max: int) -> None:
-    """Refuses a schema that is clearly too large to be stored, before it is examined. Raises RegistryError."""
+    """Refuse a schema that is clearly too large to be stored, before it is validated. Raises RegistryError."""
     if len(schema.text) <= SIZE_ALLOWED // 4:  # it is examined quickly, even if its canonical text is too large
         return
     _check_type(schema.type)
@@ -33,7 +33,10 @@ def check_size(schema: Schema, bytes_max: int) -> None:
 
 
 def parse(state: State, subject: str, schema: Schema, *, is_new: bool = False, is_strict: bool = False) -> Parsed:
-    """The schema as one of this subject. Raises RegistryError."""
+    """Parse a schema, resolving its references in the context of the subject.
+
+    `is_new` adds the checks for new schemas, and `is_strict` those of `validateFields`. Raises RegistryError.
+    """
     _check_type(schema.type)
     made = parsed(schema.type, schema.text, tuple(named_texts(state, subject, schema, is_new=is_new).items()))
     try:
@@ -47,7 +50,7 @@ def parse(state: State, subject: str, schema: Schema, *, is_new: bool = False, i
 
 
 def stored_text(schema_type: str, made: Parsed, *, is_normal: bool) -> str:
-    """Raises RegistryError."""
+    """Return the text to store for a parsed schema: the normalized or the canonical one. Raises RegistryError."""
     try:
         text = made.normal if is_normal else made.text
         text.encode()  # half of a surrogate pair cannot be stored
@@ -57,7 +60,7 @@ def stored_text(schema_type: str, made: Parsed, *, is_normal: bool) -> str:
 
 
 def parsed(schema_type: str, text: str, referenced: tuple[Named, ...]) -> Parsed:
-    """`referenced` is from `named_texts`. Raises RegistryError."""
+    """Parse a schema's text, or return the cached result. `referenced` comes from `named_texts`. Raises RegistryError."""
     _check_type(schema_type)
     try:
         return _parse(schema_type, text, referenced)
@@ -71,7 +74,7 @@ def _check_type(schema_type: str) -> None:
 
 
 def _invalid(schema_type: str, error: Exception) -> RegistryError:
-    """Begins with the words of Confluent's registry, which clients expect."""
+    """Return the error for an invalid schema. It begins with the words of Confluent's registry, which clients expect."""
     return invalid_schema(f"Invalid schema of type {schema_type}. Error: {REASONS.get(type(error), error)}")
 
 
@@ -81,7 +84,10 @@ def _parse(schema_type: str, text: str, referenced: tuple[Named, ...]) -> Parsed
 
 
 def named_texts(state: State, subject: str, schema: Schema, *, is_new: bool = False) -> dict[str, str]:
-    """The texts of all schemas that this one uses, by name, each after those that it uses itself. Raises RegistryError."""
+    """Return the texts of all schemas that this one references, directly or not, by the names of the references.
+
+    Each comes after those that it references itself. Raises RegistryError.
+    """
     found: dict[str, str] = {}
     seen = set[str]()
 

@@ -1,4 +1,4 @@
-"""JSON from clients: how deep it is, and numbers that keep their decimal value."""
+"""JSON from clients: limits on its nesting, and numbers that keep their exact decimal value."""
 
 import json
 import re
@@ -12,7 +12,7 @@ MARKED = re.compile(f'"{MARK}([-+.0-9E]+)"')
 
 
 def depth_of(value: Any) -> int:
-    """How many objects and lists are within each other."""
+    """Return how deeply objects and lists are nested in a JSON value."""
     depth, level = 0, [value]
     while level := [one for one in level if isinstance(one, dict | list)]:
         depth += 1
@@ -21,13 +21,13 @@ def depth_of(value: Any) -> int:
 
 
 def check_depth(value: Any, depth_max: int = DEPTH_MAX) -> None:
-    """Raises ValueError."""
+    """Raise ValueError if objects and lists are nested more than `depth_max` levels deep."""
     if depth_of(value) > depth_max:
         raise ValueError(f"more than {depth_max} objects and lists within each other")
 
 
 def check_numbers(text: str) -> None:
-    """Whether `exact_loads` keeps the value of each. Raises ValueError."""
+    """Raise ValueError if the JSON text has NaN, an infinity, or a number that `exact_loads` cannot keep exactly."""
 
     def check(number: str) -> None:
         if _is_beyond(number):
@@ -40,7 +40,7 @@ def check_numbers(text: str) -> None:
 
 
 def exact_loads(text: str | bytes) -> Any:
-    """A number that a float would round is a Decimal. Raises ValueError and RecursionError."""
+    """Parse JSON, and return each number that a float would round as a Decimal. Raises ValueError and RecursionError."""
     return json.loads(text, parse_float=_number)
 
 
@@ -50,11 +50,16 @@ def _number(text: str) -> float | Decimal:
 
 
 def _is_beyond(text: str) -> bool:
+    """Return whether a number has too many characters, or too large an exponent, to be kept as a Decimal."""
     return len(text) > EXPONENT_MAX or int(text.lower().partition("e")[2].lstrip("+-") or 0) > EXPONENT_MAX
 
 
 def exact_dumps(value: Any, *, sort_keys: bool = False) -> str:
-    """Without spaces. If a string has the mark, all marks stay: such a text cannot be encoded."""
+    """Serialize a value as compact JSON, with Decimals as exact numbers.
+
+    Decimals are first written as strings that begin with MARK. If another string contains MARK, they stay so, and the text cannot
+    be encoded.
+    """
     decimals = []
 
     def marked(number: Decimal) -> str:
@@ -66,10 +71,10 @@ def exact_dumps(value: Any, *, sort_keys: bool = False) -> str:
 
 
 def size_as_string(text: str) -> int:
-    """In bytes, within JSON."""
+    """Return how many bytes the text takes as a JSON string, with quotes and escapes."""
     return len(json.dumps(text, ensure_ascii=False).encode(errors="replace"))
 
 
 def decimal_of(number: float | Decimal) -> Decimal:
-    """The number as its author wrote it: 0.1, and not the nearest binary fraction."""
+    """Convert a number to the Decimal that its author wrote: 0.1, and not the nearest binary fraction."""
     return Decimal(repr(number)) if isinstance(number, float) else Decimal(number)

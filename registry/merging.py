@@ -1,4 +1,4 @@
-"""Metadata and rule sets: how those of a schema, of the version before it, and of the configuration are put together.
+"""Merging of metadata and rule sets: those of a schema, of its previous version, and of the configuration.
 
 The configuration has defaults, which a schema completes, and overrides, which no schema can change. A property with the same name
 replaces the older one, and so does a rule with the same name.
@@ -27,7 +27,7 @@ DEFAULTS = {"kind": "TRANSFORM", "mode": "WRITEREAD", "enableAt": "ALL"}  # besi
 
 
 def merged_metadata(older: str, newer: str) -> str:
-    """Both are texts as a Schema has them."""
+    """Merge two JSON texts of metadata. Tags and properties of `newer` replace those with the same name."""
     if not older or not newer:
         return newer or older
     one, other = json.loads(older), json.loads(newer)
@@ -36,7 +36,7 @@ def merged_metadata(older: str, newer: str) -> str:
 
 
 def merged_rules(older: str, newer: str) -> str:
-    """Both are texts as a Schema has them."""
+    """Merge two JSON texts of rule sets. Rules of `newer` replace those with the same name."""
     if not older or not newer:
         return newer or older
     one, other = json.loads(older), json.loads(newer)
@@ -50,7 +50,9 @@ def merged_rules(older: str, newer: str) -> str:
 def completed(
     schema: Schema, before: Schema | None, config: Mapping[str, Any], number: int | None, *, is_numbered: bool
 ) -> Schema:
-    """With what it gets from the version before it and from the configuration. `number` is its version.
+    """Return the schema with the metadata and rules that it inherits from the previous version and the configuration.
+
+    `number` is its version.
 
     The metadata get the number if `is_numbered`, or if they have one already.
     """
@@ -66,19 +68,20 @@ def completed(
 
 
 def property_of(metadata: str, name: str) -> str | None:
+    """Return a property from a JSON text of metadata; None if it is missing or not a string."""
     value = json.loads(metadata or "{}").get("properties", {}).get(name)
     return value if isinstance(value, str) else None
 
 
 def without_version(metadata: str) -> str:
-    """The metadata without the number of the version; `{}` if there is nothing else."""
+    """Return the JSON text of the metadata without the version number; `{}` if nothing else remains."""
     made = json.loads(metadata or "{}")
     made["properties"] = {name: value for name, value in made.get("properties", {}).items() if name != VERSION}
     return metadata_text(made)
 
 
 def rules_meaning(rule_set: str) -> object:
-    """Equal for rule sets that differ only in the order of keys and tags, or in whether defaults are written."""
+    """Return a value for comparing rule sets that ignores the order of keys and tags, and explicit defaults."""
     if not rule_set:
         return None
     made = json.loads(rule_set)
@@ -92,12 +95,12 @@ def _without_defaults(value: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def is_same(one: Schema, other: Schema) -> bool:
-    """Whether they are equal, but for how their rules are written."""
+    """Return whether two schemas are equal, apart from how their rules are written."""
     return replace(one, rule_set=other.rule_set) == other and rules_meaning(one.rule_set) == rules_meaning(other.rule_set)
 
 
 def checked_rules(rule_set: str) -> str:
-    """The same text. Raises RegistryError if a rule is not valid."""
+    """Validate the JSON text of a rule set, and return it unchanged. Raises RegistryError if a rule is not valid."""
     names = set[str]()
     for kind in RULES:
         for rule in json.loads(rule_set or "{}").get(kind, ()):
@@ -109,7 +112,7 @@ def checked_rules(rule_set: str) -> str:
 
 
 def _check_rule(rule: Mapping[str, Any], kind: str) -> None:
-    """Raises RegistryError."""
+    """Raise RegistryError unless the rule has a valid name, type, kind, mode and actions. `kind` names the rule's list."""
     name, mode = rule.get("name"), rule.get("mode")
     if not isinstance(name, str) or RULE_NAME.fullmatch(name) is None:
         raise _invalid(f"{name!r:.99} is no name of a rule: letters, digits, _ and -, and a letter or _ first")

@@ -1,4 +1,4 @@
-"""What each kind of schema offers to the registry, and why data of one schema may not be readable with another."""
+"""The interface that each schema format implements for the registry, and the types that the formats share."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -7,15 +7,15 @@ from typing import Protocol
 from .tagging import Tagged, Tags
 
 REASONS_MAX = 100  # for one place in a schema; types that are used many times would otherwise repeat theirs without end
-Named = tuple[str, str]  # how a schema calls another one, and the text of that
+Named = tuple[str, str]  # the name of a reference, and the text of the referenced schema
 
 
 class TooMuchWork(Exception):
-    """The limit of an `Effort` is reached."""
+    """The budget of an `Effort` is used up."""
 
 
 class Effort:
-    """Limits the work for data, and for schemas, that clients have chosen. A unit is about a microsecond."""
+    """A budget that limits the work spent on schemas and data from clients. A unit is about a microsecond."""
 
     __slots__ = ("left",)
 
@@ -23,94 +23,108 @@ class Effort:
         self.left = units
 
     def spend(self, units: int) -> None:
-        """Raises TooMuchWork."""
+        """Subtract units from the budget. Raises TooMuchWork if it is exceeded."""
         self.left -= units
         if self.left < 0:
             raise TooMuchWork
 
     def pass_over(self, count: int) -> None:
-        """Items without bytes cost a check nothing, however many there are."""
+        """Account for `count` items that take no bytes. They are free here, because a check does not visit them."""
 
 
 @dataclass(frozen=True, slots=True)
 class Incompatibility:
+    """One reason why a reader's schema cannot read data of a writer's schema."""
+
     kind: str  # such as TYPE_MISMATCH
-    place: str  # in the reader's schema
+    place: str  # the path in the reader's schema
     description: str  # with {place}, {detail}, and {reader} and {writer} for "new" and "old", or the other way round
     detail: str = ""
 
     def text(self, *, reader: str, writer: str) -> str:
-        """As Confluent's registry writes it."""
+        """Format the reason as Confluent's registry does. `reader` and `writer` are the words for the two schemas."""
         description = self.description.format(place=self.place, detail=self.detail, reader=reader, writer=writer)
         return f"{{errorType:'{self.kind}', description:'{description}', additionalInfo:'{self.detail}'}}"
 
 
 class Parsed(Protocol):
-    """A valid schema."""
+    """A parsed and valid schema of any format."""
 
     @property
     def text(self) -> str:
-        """The canonical text: what is stored."""
+        """The canonical text, which the registry stores."""
         ...
 
     @property
     def normal(self) -> str:
-        """The text that schemas share if they differ in nothing that matters."""
+        """The normalized text, which is the same for schemas that differ only in irrelevant details, such as order."""
         ...
 
     @property
     def meaning(self) -> str:
-        """Schemas of one subject with the same meaning are one version. It includes the schemas to which they refer."""
+        """A text for comparing schemas, which includes those that they reference.
+
+        In one subject, schemas with the same meaning are one version.
+        """
         ...
 
     def former_texts(self) -> list[str]:
-        """The canonical and the normal text as a version has them that is not exact: see `Version.is_exact`."""
+        """Return the canonical and the normalized text as an inexact version would have them: see `Version.is_exact`."""
         ...
 
     def shown(self, format_name: str) -> str:
-        """The text in another form that a client can request; in the canonical one if there is no such form."""
+        """Return the text in the format that a client requested, or the canonical text if there is no such format."""
         ...
 
     def check_new(self) -> None:
-        """What older schemas need not fulfil. Raises ValueError."""
+        """Run the checks that only new schemas must pass. Raises ValueError."""
         ...
 
     def check_strictly(self) -> None:
-        """What a schema must fulfil if the configuration says `validateFields`. Raises ValueError."""
+        """Run the checks that the setting `validateFields` adds. Raises ValueError."""
         ...
 
     def tags(self) -> list[Tagged]:
-        """The places that have tags, the outer ones first."""
+        """Return the types and fields that have tags, the outer ones first."""
         ...
 
     def tagged(self, added: Tags, removed: Tags) -> str:
-        """The canonical text with other tags. Raises ValueError for a place that does not exist."""
+        """Return the canonical text with tags added and removed. Raises ValueError for a path that does not exist."""
         ...
 
     def has_field(self, name: str) -> bool:
-        """Whether the type that the schema defines has such a field."""
+        """Return whether the schema's top-level type has a field of this name."""
         ...
 
     def incompatibilities(self, writer: "Parsed", *, is_lenient: bool = False) -> list[Incompatibility]:
-        """What prevents this schema from reading data of another one of its kind. `is_lenient` is the policy LENIENT."""
+        """Return why this schema cannot read data of the writer, a schema of the same format.
+
+        `is_lenient` is the compatibility policy LENIENT.
+        """
         ...
 
     def record_names(self, indexes: Sequence[int]) -> list[str]:
-        """The name by which subjects can be named. `indexes` select a message of a Protobuf schema, and can mean two of them."""
+        """Return the name of the record type, for subjects that are named after it.
+
+        `indexes` select a message of a Protobuf schema. They can be ambiguous, so there can be several names.
+        """
         ...
 
     def mismatch(self, data: bytes, indexes: Sequence[int], effort: Effort) -> str | None:
-        """Why these data were not written with the schema; None if they can have been. Raises TooMuchWork."""
+        """Return why the data do not fit the schema; None if they do. Raises TooMuchWork."""
         ...
 
 
 class Format(Protocol):
-    """The class of a kind of schemas."""
+    """The class of one schema format, which parses texts into `Parsed` schemas."""
 
     def __call__(self, text: str, referenced: tuple[Named, ...]) -> Parsed:
-        """Raises ValueError."""
+        """Parse a schema, given the texts that it references. Raises ValueError."""
         ...
 
     def is_larger(self, text: str, bytes_max: int, /) -> bool:
-        """Whether the canonical text is known to take more bytes in a record, without an examination. Raises ValueError."""
+        """Return True if a quick estimate shows that the canonical text takes more than `bytes_max` in a record.
+
+        Raises ValueError.
+        """
         ...

@@ -27,7 +27,10 @@ Record = tuple[bytes, bytes | None]
 
 @dataclass(frozen=True, slots=True)
 class Key:
-    """`subject` is the name of a context for CONTEXT, the key of an association for ASSOC, and empty for general settings."""
+    """The decoded key of a record in `_schemas`.
+
+    `subject` is the name of a context for CONTEXT, the key of an association for ASSOC, and empty for general settings.
+    """
 
     kind: str
     subject: str = ""
@@ -35,7 +38,10 @@ class Key:
 
 
 def read_key(data: bytes) -> Key:
-    """Raises ValueError, KeyError, TypeError or AttributeError if another program, or a later version, wrote it."""
+    """Decode the key of a record in `_schemas`.
+
+    Raises ValueError, KeyError, TypeError or AttributeError if another program, or a later version, wrote it in an unknown form.
+    """
     key = json.loads(data)
     if key["keytype"] == ASSOCIATION:
         return Key(ASSOCIATION, json.dumps([str(key[name]) for name in KEY_FIELDS]))
@@ -43,7 +49,7 @@ def read_key(data: bytes) -> Key:
 
 
 def written_key(key: Key) -> bytes:
-    """The same bytes as Confluent's registry writes: compaction compares them."""
+    """Encode a key as the same bytes that Confluent's registry writes, because compaction compares them."""
     made: dict[str, Any] = {"keytype": key.kind}
     if key.kind == ASSOCIATION:
         return written(made | {"tenant": TENANT} | dict(zip(KEY_FIELDS, json.loads(key.subject), strict=True)) | {"magic": 0})
@@ -57,16 +63,21 @@ def written_key(key: Key) -> bytes:
 
 
 def written(value: Mapping[str, Any]) -> bytes:
+    """Encode a record's key or value as compact JSON."""
     return json.dumps(value, separators=(",", ":"), ensure_ascii=False).encode()
 
 
 def schema_value(version: Version, *, is_deleted: bool = False) -> bytes:
+    """Encode the value of the SCHEMA record for a version."""
     made = {"subject": version.subject, "version": version.number, "id": version.id} | version.schema.body
     return written(made | {"deleted": is_deleted, "ts": version.made_ms} | ({EXACT: True} if version.is_exact else {}))
 
 
 def read_schema(value: Mapping[str, Any]) -> Schema:
-    """From the value of a record, or the body of a request. Raises ValueError, KeyError, TypeError or AttributeError."""
+    """Build a schema from the value of a record or the body of a request.
+
+    Raises ValueError, KeyError, TypeError or AttributeError.
+    """
     text, schema_type = value.get("schema") or "", value.get("schemaType") or AVRO
     if not isinstance(text, str) or not isinstance(schema_type, str):
         raise ValueError("schema and schemaType must be texts")

@@ -1,4 +1,4 @@
-"""What a version of a subject consists of."""
+"""Schemas, their references, and the versions of a subject, as the registry stores them."""
 
 import hashlib
 import json
@@ -13,7 +13,10 @@ RULES = ("migrationRules", "domainRules", "encodingRules")
 
 @dataclass(frozen=True, slots=True, order=True)
 class Reference:
-    """`name` is how the schema calls it: the full name of a type, a file to import, or a URL."""
+    """A reference from a schema to a version of a subject.
+
+    `name` is how the schema refers to it: the full name of a type, a file to import, or a URL.
+    """
 
     name: str
     subject: str
@@ -26,7 +29,10 @@ class Reference:
 
 @dataclass(frozen=True, slots=True)
 class Schema:
-    """Two schemas that are equal have the same id. `metadata` and `rule_set` are JSON texts; empty if there is none."""
+    """A schema's text with its format, references, metadata and rules.
+
+    Equal schemas in one context have the same id. `metadata` and `rule_set` are JSON texts; empty if there is none.
+    """
 
     text: str
     type: str = AVRO
@@ -36,7 +42,7 @@ class Schema:
 
     @property
     def body(self) -> dict[str, Any]:
-        """What answers and records contain of it. Only types besides Avro are named, as in all older registries."""
+        """The schema as a JSON object for responses and records. As in older registries, `schemaType` is left out for Avro."""
         made: dict[str, Any] = {} if self.type == AVRO else {"schemaType": self.type}
         if self.references:
             made["references"] = [reference.body for reference in self.references]
@@ -48,7 +54,7 @@ class Schema:
 
     @property
     def guid(self) -> str:
-        """The same in each registry: clients can write it into the headers of records instead of an id."""
+        """A hash of the schema that is the same in every registry. Clients can write it into record headers instead of an id."""
         digest = hashlib.md5(self.text.encode(), usedforsecurity=False)
         for reference in self.references:
             digest.update(f"{reference.name}{reference.subject}".encode() + reference.version.to_bytes(4, "big", signed=True))
@@ -61,6 +67,8 @@ class Schema:
 
 @dataclass(frozen=True, slots=True)
 class Version:
+    """One numbered version of a subject, with its schema and the schema's id."""
+
     subject: str
     number: int
     id: int
@@ -68,11 +76,11 @@ class Version:
     is_deleted: bool = False  # it can still be read, and comes back if it is registered again
     made_ms: int = field(default=0, compare=False)  # Unix time
     is_exact: bool = field(default=False, compare=False)
-    """Its text has all that its client sent. Nodes that do not set this round JSON's numbers, and lose parts of Protobuf."""
+    """Whether the text keeps all that was sent. Nodes that do not set this round JSON's numbers, and drop parts of Protobuf."""
 
 
 def metadata_text(value: Any) -> str:
-    """For `metadata`; empty if there are none. Raises ValueError."""
+    """Validate metadata, and return their canonical JSON text for `Schema.metadata`; empty for None. Raises ValueError."""
     parts = _object(value, "metadata")
     properties, tags = _object(parts.get("properties"), "properties"), _object(parts.get("tags"), "tags")
     if not all(isinstance(held, str) for held in properties.values()):
@@ -86,13 +94,14 @@ def metadata_text(value: Any) -> str:
 
 
 def _set(texts: Any, name: str) -> list[str]:
+    """Return a list of strings sorted and without duplicates. Raises ValueError for any other value that is not empty."""
     if not isinstance(texts or [], list) or not all(isinstance(text, str) for text in texts or ()):
         raise ValueError(f"{name} must be a list of texts")
     return sorted(set(texts or ()))
 
 
 def rule_set_text(value: Any) -> str:
-    """For `rule_set`; empty if there is none. Raises ValueError."""
+    """Check the structure of a rule set, and return its JSON text for `Schema.rule_set`; empty for None. Raises ValueError."""
     parts = _object(value, "ruleSet")
     for kind in RULES:
         for rule in _list(parts.get(kind), kind):
@@ -104,7 +113,7 @@ def rule_set_text(value: Any) -> str:
 
 
 def _list(value: Any, name: str) -> list[Any]:
-    """Stored schemas can have an empty text or object instead."""
+    """Return the value as a list, or raise ValueError. Stored schemas can have an empty string or object for an empty list."""
     if value not in (None, "", {}) and not isinstance(value, list):
         raise ValueError(f"{name} must be a list")
     return value or []
@@ -127,6 +136,7 @@ def _without_nulls(value: Any) -> Any:
 
 
 def _metadata_texts(metadata: Mapping[str, Any]) -> Iterable[str]:
+    """Yield the parts of the metadata that the GUID hashes, in order."""
     for name, tags in sorted(metadata.get("tags", {}).items()):
         yield name
         yield from sorted(tags)
@@ -136,6 +146,7 @@ def _metadata_texts(metadata: Mapping[str, Any]) -> Iterable[str]:
 
 
 def _rule_set_texts(rule_set: Mapping[str, Any]) -> Iterable[str]:
+    """Yield the parts of the rule set that the GUID hashes, in order."""
     for rule in (rule for kind in RULES for rule in rule_set.get(kind, ())):
         yield from (str(rule[key]) for key in ("name", "doc", "kind", "mode", "type") if key in rule)
         yield from sorted(map(str, rule.get("tags", ())))

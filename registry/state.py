@@ -1,4 +1,4 @@
-"""What the registry holds: immutable, so that a decision can be prepared on a thread while others are answered."""
+"""The registry's state. It is immutable, so that a decision can be prepared on a thread while other requests are answered."""
 
 import json
 from collections.abc import Iterable, Mapping
@@ -21,30 +21,36 @@ SubjectVersion = tuple[str, int]  # subject and version
 
 @dataclass(frozen=True, slots=True)
 class State:
-    """`ids` and `places` are by context, and `guids` lead to them. Settings of all subjects have an empty subject."""
+    """The subjects, ids and settings of the registry after a prefix of the records in `_schemas`.
 
-    subjects: Map[str, Map[int, Version]] = field(default_factory=Map)
-    ids: Map[tuple[str, Schema], int] = field(default_factory=Map)
+    In `configs` and `modes`, the general settings have an empty subject.
+    """
+
+    subjects: Map[str, Map[int, Version]] = field(default_factory=Map)  # versions by number, also soft-deleted ones
+    ids: Map[tuple[str, Schema], int] = field(default_factory=Map)  # the id of each (context, schema)
+    # The versions that have each (context, id). An entry is removed with its last version.
     places: Map[tuple[str, int], Map[SubjectVersion, None]] = field(default_factory=Map)
-    guids: Map[str, Map[tuple[str, int], None]] = field(default_factory=Map)
+    guids: Map[str, Map[tuple[str, int], None]] = field(default_factory=Map)  # for each GUID, its keys in `places`
+    # For each version, the versions whose schemas reference it.
     referring: Map[SubjectVersion, Map[SubjectVersion, None]] = field(default_factory=Map)
-    last_ids: Map[str, int] = field(default_factory=Map)  # also of schemas that are deleted for good: an id is never given twice
-    gone_ids: Map[str, int] = field(default_factory=Map)  # of these, as far as remembered: see `_gone_key`
+    # The highest id of each context. Permanent deletion does not lower it, so an id never goes to another schema.
+    last_ids: Map[str, int] = field(default_factory=Map)
+    gone_ids: Map[str, int] = field(default_factory=Map)  # remembered ids of permanently deleted schemas, by `_gone_key`
     configs: Map[str, Mapping[str, Any]] = field(default_factory=Map)
     modes: Map[str, str] = field(default_factory=Map)
     contexts: Map[str, bool] = field(default_factory=Map)  # as a set
     associations: Map[str, Association] = field(default_factory=Map)  # by the keys of their records
-    odd_keys: Map[Key, bytes] = field(default_factory=Map)  # written in another way than ours, by older registries
+    odd_keys: Map[Key, bytes] = field(default_factory=Map)  # the bytes of keys that older registries encoded differently
 
-    # --- questions
+    # --- queries
 
     def versions(self, subject: str, *, with_deleted: bool = False) -> list[Version]:
-        """In order."""
+        """Return the versions of a subject in ascending order."""
         held = self.subjects.get(subject, Map())
         return [held[number] for number in sorted(held) if with_deleted or not held[number].is_deleted]
 
     def version(self, subject: str, number: int, *, with_deleted: bool = False) -> Version | None:
-        """-1 is the latest that is not deleted."""
+        """Return a version of a subject, or None. The number -1 means the latest version that is not deleted."""
         if number == -1:
             found = self.versions(subject)
             return found[-1] if found else None
@@ -52,30 +58,37 @@ class State:
         return None if one is None or (one.is_deleted and not with_deleted) else one
 
     def having_id(self, context: str, schema_id: int) -> list[Version]:
-        """All versions of this schema, in order."""
+        """Return all versions whose schema has this id in the context, also deleted ones, sorted by subject and number."""
         places = self.places.get((context, schema_id), Map())
         return [self.subjects[subject][number] for subject, number in sorted(places)]
 
     def referring_to(self, subject: str, number: int, *, with_deleted: bool) -> list[Version]:
+        """Return the versions whose schemas reference this version."""
         places = sorted(self.referring.get((subject, number), Map()))
         found = (self.subjects[other][version] for other, version in places)
         return [one for one in found if with_deleted or not one.is_deleted]
 
     def associated(self, subject: str, *, lifecycle: str = "") -> bool:
-        """Whether a topic uses the subject; with a lifecycle, in this way."""
+        """Return whether a topic is associated with the subject. If `lifecycle` is given, only such associations count."""
         found = (one.lifecycle for one in self.associations.values() if one.subject == subject)
         return any(lifecycle in ("", one) for one in found)
 
     def record(self, key: Key, value: bytes | None) -> Record:
-        """To be logged. An older record about the same has the same key, byte by byte."""
+        """Build a record for `_schemas`.
+
+        It reuses the key bytes of an older record about the same thing, so that compaction works.
+        """
         return self.odd_keys.get(key) or written_key(key), value
 
     def gone_id(self, context: str, schema: Schema) -> int | None:
-        """The id that a schema had before it was deleted for good."""
+        """Return the id that a schema had before it was permanently deleted; None if that is not remembered."""
         return self.gone_ids.get(_gone_key(context, schema.type, schema.guid))
 
     def memory_of(self, removal: Iterable[Record]) -> Record:
-        """Remembers the ids that these records remove: after a compaction, nothing else in the log has them."""
+        """Build a NOOP record that preserves the ids which the records in `removal` delete.
+
+        After a compaction, nothing else in the log has them.
+        """
         state = self
         for key, value in removal:
             state = state.replay(key, value)
@@ -85,7 +98,7 @@ class State:
     # --- replaying
 
     def replay(self, raw_key: bytes, raw_value: bytes | None) -> "State":
-        """After one record of `_schemas`. Records that cannot be read change nothing."""
+        """Return the state after one more record of `_schemas`. A record that cannot be read changes nothing."""
         try:
             key = read_key(raw_key)
             value = None if raw_value is None else json.loads(raw_value)
@@ -125,6 +138,7 @@ class State:
         return self
 
     def _with(self, version: Version) -> "State":
+        """Return the state with the version added to its subject and to all indexes."""
         context, place, guid = context_of(version.subject), (version.subject, version.number), version.schema.guid
         held = self.subjects.get(version.subject, Map()).set(version.number, version)
         places = self.places.get((context, version.id), Map()).set(place, None)
@@ -143,6 +157,7 @@ class State:
         )
 
     def _without(self, subject: str, number: int) -> "State":
+        """Return the state with a version permanently removed. The id of a schema that no version has any more is remembered."""
         version = self.subjects.get(subject, Map()).get(number)
         if version is None:
             return self
@@ -171,14 +186,15 @@ def _gone_key(context: str, schema_type: str, guid: str) -> str:
 
 
 def _referenced(version: Version) -> list[SubjectVersion]:
-    """Each once, although two references of different names may lead to one version."""
+    """Return the versions that a version references, each once even if two references lead to it."""
     return sorted({(beside(version.subject, one.subject), one.version) for one in version.schema.references})
 
 
 def _until(version: Version, number: int) -> Version:
+    """Return the version soft-deleted if its number is at most `number`, and unchanged otherwise."""
     return replace(version, is_deleted=True) if version.number <= number else version
 
 
 def _shrunk(held: Map[K, Map[Any, Any]], key: K, inner: Any) -> Map[K, Map[Any, Any]]:
-    """Without one entry of an inner mapping, and without this mapping when it is empty."""
+    """Return nested maps without the entry `[key][inner]`. An inner map that becomes empty is removed too."""
     return held.put(key, held[key].delete(inner) or None)

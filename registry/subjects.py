@@ -11,7 +11,7 @@ RESERVED = ("__GLOBAL", "__EMPTY")
 
 
 def split(subject: str) -> tuple[str, str]:
-    """The context, and the name in it."""
+    """Split a subject into its context and its name within the context."""
     if subject.startswith(":."):
         context, _, name = subject[1:].partition(":")
         return context, name
@@ -19,16 +19,17 @@ def split(subject: str) -> tuple[str, str]:
 
 
 def joined(context: str, name: str) -> str:
+    """Return the subject for a name in a context. The default context is not written."""
     return name if context == DEFAULT_CONTEXT else f":{context}:{name}"
 
 
 def normal(subject: str) -> str:
-    """One way of writing for each subject."""
+    """Return the canonical spelling of a subject: `:.:orders-value` becomes `orders-value`."""
     return joined(*split(subject))
 
 
 def name_in_context(subject: str) -> str:
-    """Without any context: `:.::.:orders-value` is another spelling of `orders-value`."""
+    """Strip all context prefixes from a subject: `:.::.:orders-value` is another spelling of `orders-value`."""
     while subject.startswith(":."):
         subject = split(subject)[1]
     return subject
@@ -39,17 +40,20 @@ def context_of(subject: str) -> str:
 
 
 def context_named(setting: str) -> str:
-    """The context for a value of a topic's setting."""
+    """Return the context that a topic's setting names: `default` means `.`, and `staging` means `.staging`."""
     return DEFAULT_CONTEXT if setting == "default" else f".{setting.removeprefix('.')}"
 
 
 def beside(subject: str, other: str) -> str:
-    """The other subject, as a schema of the first one names it: without a context, it is in the same one."""
+    """Resolve the subject `other` relative to `subject`: if it names no context, it is in the context of `subject`."""
     return normal(other) if other.startswith(":.") else joined(context_of(subject), other)
 
 
 def checked(subject: str, *, of_settings: bool = False) -> str:
-    """The subject that a client wants to change, or whose settings. Raises RegistryError."""
+    """Validate a subject that a client wants to change, and return its canonical spelling.
+
+    The global context is valid only with `of_settings`. Raises RegistryError.
+    """
     context, name = split(subject)
     is_odd = any(ord(letter) < 32 or 127 <= ord(letter) < 160 for letter in subject)
     if is_odd or name in RESERVED or (context == GLOBAL_CONTEXT and not of_settings):

@@ -10,13 +10,15 @@ RECORD, FIELD = "sr_record", "sr_field"
 
 
 class TagTarget(Value, frozen=True):
-    """`path` is the name of a type, or of a field within it: `shop.Order.id`."""
+    """A type or a field that can have tags. `path` names it: `shop.Order` or `shop.Order.id`."""
 
     path: str
     kind: str  # RECORD or FIELD
 
 
 class Tagged(Value, frozen=True):
+    """A type or a field of a schema, with its tags."""
+
     place: TagTarget
     tags: tuple[str, ...]
 
@@ -29,7 +31,7 @@ Tags = Mapping[TagTarget, Iterable[str]]
 
 
 def requested_tags(value: Any) -> dict[TagTarget, tuple[str, ...]]:
-    """What a request names. Raises ValueError, KeyError, TypeError or AttributeError."""
+    """Parse a request's list of tags to add or remove, by target. Raises ValueError, KeyError, TypeError or AttributeError."""
     found: dict[TagTarget, tuple[str, ...]] = {}
     for one in value or ():
         entity, tags = one["schemaEntity"], one.get("tags") or []
@@ -43,12 +45,12 @@ def requested_tags(value: Any) -> dict[TagTarget, tuple[str, ...]]:
 
 
 def changed(present: Iterable[str], place: TagTarget, added: Tags, removed: Tags) -> list[str]:
-    """The tags of a place: each once, in the order in which they were added."""
+    """Return the tags of one target after the additions and removals: each once, in the order in which they were added."""
     left = set(removed.get(place, ()))
     return [tag for tag in dict.fromkeys((*present, *added.get(place, ()))) if tag not in left]
 
 
 def tags_of(properties: Any) -> list[str]:
-    """Of a type or field that has them as a property."""
+    """Return the tags in the properties of an Avro or JSON Schema type or field."""
     tags = properties.get(TAGS) if isinstance(properties, Mapping) else None
     return [str(tag) for tag in tags] if isinstance(tags, list) else []

@@ -1,4 +1,4 @@
-"""Limits the schemas of a tenant. A subject can have settings without a schema, so the same number limits these."""
+"""The limit on a tenant's schemas. A subject can have settings without a schema, so the same number limits such subjects."""
 
 from collections.abc import Iterable
 
@@ -12,7 +12,7 @@ from .subjects import name_in_context
 
 
 def check_limits(state: State, records: Iterable[Record], tenants: Tenants) -> None:
-    """Raises RegistryError if the records take a tenant beyond its limit. One that is beyond it already can still delete."""
+    """Raise RegistryError if the records take a tenant beyond its limit. A tenant that is beyond it already can still delete."""
     after, limited = state, dict[str, Tenant]()
     for key, value in records if tenants.by_name else ():
         tenant = tenants.owner(name_in_context(read_key(key).subject))
@@ -26,6 +26,8 @@ def check_limits(state: State, records: Iterable[Record], tenants: Tenants) -> N
 
 
 def _counts(state: State, tenant: Tenant) -> dict[str, int]:
+    """Count the tenant's schema versions and its subjects with settings. The keys are the words for the error message."""
+
     def is_own(subject: str) -> bool:
         return name_in_context(subject).startswith(tenant.prefix)
 

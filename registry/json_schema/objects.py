@@ -65,7 +65,7 @@ def _property_changes(compare: Compare, reader: Shape, writer: Shape, name: str,
 
 
 def _other_changes(compare: Compare, reader: Shape, writer: Shape, place: str) -> Iterator[Incompatibility]:
-    """Of properties that are known by a pattern, or not at all."""
+    """Yield the incompatibilities in `patternProperties`, `additionalProperties` and `propertyNames`."""
     accepted, given = reader.named("patternProperties"), writer.named("patternProperties")
     other, given_other = reader.one("additionalProperties"), writer.one("additionalProperties")
     where = below(place, "patternProperties")
@@ -92,6 +92,7 @@ def _other_changes(compare: Compare, reader: Shape, writer: Shape, place: str) -
 
 
 def _dependency_changes(compare: Compare, reader: Shape, writer: Shape, place: str) -> Iterator[Incompatibility]:
+    """Yield the incompatibilities in `dependentRequired` and `dependentSchemas`."""
     given = writer.values.get("dependentRequired", {})
     for name, needed in reader.values.get("dependentRequired", {}).items():
         if needed - given.get(name, frozenset()) - writer.values.get("required", frozenset()):

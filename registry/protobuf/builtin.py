@@ -74,7 +74,7 @@ def is_builtin(name: str) -> bool:
 
 @cache
 def builtin(name: str) -> File:
-    """Nobody may change the result."""
+    """Return the tree of a built-in file. The result is cached, and must not be modified."""
     if name in TEXTS:
         return parse(TEXTS[name])
     return recovered(FileDescriptorProto.FromString(importlib.import_module(MODULES[name]).DESCRIPTOR.serialized_pb))[0]

@@ -1,4 +1,4 @@
-"""Whether data of one Protobuf schema can be read with another.
+"""Compatibility of Protobuf schemas: whether data of one, the writer, can be read with another, the reader.
 
 Only numbers and types of fields are in the data. So fields can be added, removed and renamed, but a type can change only to one
 with the same encoding. A field may enter a `oneof` only alone: of several that were set, one would be lost.
@@ -26,11 +26,16 @@ PACKED = frozenset({"integer", "signed", "fixed 32", "fixed 64", "float", "doubl
 
 
 def incompatibilities(reader: FileDescriptor, writer: FileDescriptor, *, is_lenient: bool = False) -> list[Incompatibility]:
-    """A lenient comparison makes Confluent's exception: a field may become required."""
+    """Return the reasons why the reader cannot read some data of the writer; empty if there are none.
+
+    A lenient comparison makes Confluent's exception: a field may become required.
+    """
     return list(_Comparison(is_lenient=is_lenient).files(reader, writer))
 
 
 class _Comparison:
+    """One compatibility check of two Protobuf files. Each method yields the incompatibilities of the part that it names."""
+
     def __init__(self, *, is_lenient: bool) -> None:
         self._is_lenient = is_lenient
         self._seen = set[tuple[str, str]]()
@@ -56,7 +61,7 @@ class _Comparison:
                 yield from self._message(reader[name], old, f"{place}/{name}")
 
     def _message(self, reader: Descriptor, writer: Descriptor, place: str) -> Iterator[Incompatibility]:
-        """Each pair once: messages can contain themselves."""
+        """Yield the incompatibilities of two messages. Each pair is compared once, because messages can contain themselves."""
         pair = reader.full_name, writer.full_name
         if pair in self._seen:
             return
@@ -90,7 +95,10 @@ class _Comparison:
             yield _different("FIELD_NUMERIC_LABEL_CHANGED", place, "a number is now a list, or a list a number")
 
     def _type(self, reader: Descriptor, writer: Descriptor, place: str) -> Iterator[Incompatibility]:
-        """The type of a field. Imported ones can be in another package."""
+        """Compare the message types of a field by name, and queue their contents for comparison.
+
+        Packages are ignored, because imported types can be in another one.
+        """
         if reader.GetOptions().map_entry and writer.GetOptions().map_entry:
             yield from self._fields(reader, writer, place)
         elif _name(reader) != _name(writer):
@@ -100,7 +108,7 @@ class _Comparison:
 
 
 def _entered(oneof: OneofDescriptor, writer: Descriptor, place: str) -> Iterator[Incompatibility]:
-    """Fields that could be set together must not exclude each other now."""
+    """Yield an incompatibility if the reader's `oneof` has fields that the writer could set together."""
     homes = defaultdict[str, list[str]](list)
     for field in oneof.fields:
         old = writer.fields_by_number.get(field.number)
@@ -123,11 +131,12 @@ def _oneof(field: FieldDescriptor) -> OneofDescriptor | None:
 
 
 def _is_synthetic(oneof: OneofDescriptor) -> bool:
-    """Proto3 makes one for each optional field."""
+    """Return whether this is the `oneof` that proto3 generates for an optional field."""
     return len(oneof.fields) == 1 and oneof.name.lstrip("X") == f"_{oneof.fields[0].name.removeprefix('_')}"
 
 
 def _name(message: Descriptor) -> str:
+    """Return the full name of a message without its package."""
     package = message.file.package
     return message.full_name.removeprefix(f"{package}.") if package else message.full_name
 
@@ -138,5 +147,8 @@ def _different(kind: str, place: str, detail: str) -> Incompatibility:
 
 
 def _is_required(field: Any) -> bool:
-    """Protobuf 5 has no `is_required`, and 7 has no `label`. Likewise, only the default `[]` tells a repeated field in both."""
+    """Return whether a field is required, with any version of the library.
+
+    Protobuf 5 has no `is_required`, and 7 has no `label`. Likewise, only the default `[]` identifies a repeated field in both.
+    """
     return bool(field.is_required if hasattr(field, "is_required") else field.label == field.LABEL_REQUIRED)

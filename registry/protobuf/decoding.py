@@ -1,4 +1,4 @@
-"""Whether bytes are data of a message of a Protobuf schema.
+"""Validation of bytes against a message of a Protobuf schema.
 
 Protobuf's own library reads them: at most 100 messages within each other, in a time that only depends on the number of bytes.
 """
@@ -16,14 +16,14 @@ BYTES_A_UNIT = 100
 
 
 class Messages:
-    """The messages of a schema. Several threads may use it."""
+    """A validator of data against the messages of one schema. Several threads may use it."""
 
     def __init__(self, file: FileDescriptor) -> None:
         self._file = file
         self._kinds: dict[tuple[int, ...], list[type[Message]]] = {}  # of messages that exist
 
     def mismatch(self, data: bytes, indexes: Sequence[int], effort: Effort) -> str | None:
-        """Why the data are not those of the message; None if they are. Raises TooMuchWork."""
+        """Return why the data do not fit the message that the indexes select; None if they do. Raises TooMuchWork."""
         reason = f"the schema has no message {list(indexes)}"
         for kind in self._kinds_at(tuple(indexes)):
             effort.spend(2 + len(data) // BYTES_A_UNIT)
@@ -39,6 +39,7 @@ class Messages:
         return reason
 
     def _kinds_at(self, indexes: tuple[int, ...]) -> list[type[Message]]:
+        """Return the classes of the messages that the indexes can mean."""
         found = self._kinds.get(indexes)
         if found is None:
             found = [GetMessageClass(one) for one in messages_at(self._file, indexes)]
@@ -48,7 +49,10 @@ class Messages:
 
 
 def likely_message(file: FileDescriptor, indexes: Sequence[int], data: bytes) -> Message:
-    """Of the messages that the indexes can mean, the first one that knows most of the data. Raises ValueError."""
+    """Decode the data with the message, among those that the indexes can mean, that recognizes most of them.
+
+    Raises ValueError.
+    """
     kinds = [one for one in messages_at(file, indexes) if not one.GetOptions().map_entry]
     if not kinds:
         raise ValueError(f"the schema has no message {list(indexes)}")
@@ -63,7 +67,9 @@ def likely_message(file: FileDescriptor, indexes: Sequence[int], data: bytes) ->
 
 
 def messages_at(file: FileDescriptor, indexes: Sequence[int]) -> list[Descriptor]:
-    """What serializers can mean by the place of a message in the file, the place of another one in that message, and so on.
+    """Return the messages that a serializer can mean by these indexes, the most likely first.
+
+    The first index is the position of a message in the file, the next one that of a message nested in it, and so on.
 
     A map is a list of messages that the schema does not show. Confluent's serializer for Python counts them, that for Java does
     not. The stored text has the maps and groups of a message first, but its author can have put them between other messages.
@@ -76,13 +82,14 @@ def messages_at(file: FileDescriptor, indexes: Sequence[int]) -> list[Descriptor
 
 
 def _moved(message: Descriptor, index: int) -> list[Descriptor]:
-    """The messages within this one that have the index if some maps and groups come after them."""
+    """Return the nested messages that could have this index if the author put some maps and groups after them."""
     groups = {field.message_type for field in message.fields if field.type == field.TYPE_GROUP}
     others = [one for one in message.nested_types if not one.GetOptions().map_entry and one not in groups]
     return others[max(index - len(message.nested_types) + len(others), 0) : max(index + 1, 0)]
 
 
 def _message_at(file: FileDescriptor, indexes: Sequence[int], *, with_maps: bool) -> Descriptor | None:
+    """Return the message at these indexes, or None. `with_maps` says whether the entry types of maps are counted."""
     found: Descriptor | None = None
     within = list(file.message_types_by_name.values())
     for index in indexes:

@@ -12,7 +12,7 @@ FLOAT_END = 2.0**128 - 2.0**103  # from here on, a float of 32 bits is infinite
 
 
 def default_text(value: Value, kind: str) -> str:
-    """`kind` is the type of the field as it is written. Raises ProtobufError."""
+    """Return a field's default as `protoc` writes it in a descriptor. `kind` is the field's type name. Raises ProtobufError."""
     if isinstance(value, str):
         data = value.encode(errors="surrogateescape")
         return CEscape(data, False) if kind == "bytes" else data.decode(errors="replace")
@@ -30,17 +30,18 @@ def default_text(value: Value, kind: str) -> str:
 
 
 def float_text(number: float) -> str:
-    """As a float of 32 bits."""
+    """Format a number as a 32-bit float: with 6 digits if they are exact, and otherwise with 9."""
     number = _single(number)
     return f"{number:.6g}" if _single(float(f"{number:.6g}")) == number else f"{number:.9g}"
 
 
 def _single(number: float) -> float:
+    """Round a number to a 32-bit float."""
     return number * float("inf") if abs(number) >= FLOAT_END else float(struct.unpack("f", struct.pack("f", number))[0])
 
 
 def default_value(field: FieldDescriptorProto) -> Value:
-    """Raises ValueError."""
+    """Return the default in a field's descriptor as a value of the tree. Raises ValueError."""
     text = string_of(field.default_value)
     if field.type == field.TYPE_BYTES:
         return string_of(unescaped(text))
@@ -48,5 +49,5 @@ def default_value(field: FieldDescriptorProto) -> Value:
 
 
 def string_of(value: str | bytes) -> str:
-    """Protobuf's library returns bytes for a string that is not UTF-8."""
+    """Return a descriptor's string as `str`. Protobuf's library returns bytes for a string that is not UTF-8."""
     return value if isinstance(value, str) else value.decode(errors="surrogateescape")

@@ -1,4 +1,4 @@
-"""A tree as a descriptor, the form in which compilers and clients exchange schemas. `options.py` adds the options.
+"""Converts a tree into a descriptor, the form in which compilers and clients exchange schemas. `options.py` adds the options.
 
 Protobuf's library then refuses what is not valid, such as two fields with one number.
 """
@@ -49,7 +49,7 @@ MESSAGE_SET = Option("message_set_wire_format", Word("true"))  # such a message 
 
 
 def described(file: File, name: str, names: Names) -> tuple[FileDescriptorProto, list[Placed]]:
-    """The descriptor, and the options of its parts. Raises ProtobufError."""
+    """Build the descriptor of a file, and return it with the options that are still to be set. Raises ProtobufError."""
     made = FileDescriptorProto(name=name, package=file.package or None, syntax=None if file.syntax == "proto2" else file.syntax)
     if file.syntax == "editions":
         if not HAS_EDITIONS:
@@ -74,22 +74,26 @@ def described(file: File, name: str, names: Names) -> tuple[FileDescriptorProto,
 
 
 class _Describer:
+    """The builder of one file's descriptor. It collects the options of the parts in `placed`."""
+
     def __init__(self, file: File, names: Names) -> None:
         self._file, self._names = file, names
         self.placed: list[Placed] = []
 
     def place(self, made: Any, scope: str, name: str, options: Sequence[Option]) -> None:
+        """Remember the options of a part of the descriptor, to be set later."""
         if options:
             self.placed.append(Placed(made, scope, name, options))
 
     def need_2024(self, what: str) -> None:
+        """Raise ProtobufError unless the file and the installed library support edition 2024, which `what` needs."""
         if self._file.edition < "2024":
             raise ProtobufError(f"'{what}' needs the edition 2024")
         if "visibility" not in DescriptorProto.DESCRIPTOR.fields_by_name:
             raise ProtobufError(OLD_LIBRARY)
 
     def block(self, parent: Any, block: Block, scope: str) -> None:
-        """`parent` is a file or a message."""
+        """Add a message, enum, oneof, extension or service to `parent`, the descriptor of a file or a message."""
         if block.kind == "extend":
             for field in _fields(block):
                 self._field(parent, parent.extension.add(extendee=self._type_name(block.name, scope)), field, scope)
@@ -156,7 +160,7 @@ class _Describer:
         self.place(made, scope, made.name, others)
 
     def _map(self, entry: DescriptorProto, field: Field, scope: str) -> None:
-        """A map is a list of messages with a key and a value. Both have the features of the map."""
+        """Fill in the entry message of a map field, with a key and a value. Both inherit the features of the map."""
         entry.options.map_entry = True
         features = [option for option in field.options if option.name.partition(".")[0] == "features"]
         for number, (name, kind) in enumerate((("key", field.key), ("value", field.type)), 1):
@@ -190,7 +194,10 @@ class _Describer:
             made.type = kind
 
     def _type_name(self, name: str, scope: str) -> str:
-        """A name that `protoc` would not find stays as it is: Protobuf's library also searches indirect imports."""
+        """Return the full name of a type, with a leading dot.
+
+        A name that `protoc` would not find is returned unchanged, because Protobuf's library also searches indirect imports.
+        """
         found = self._names.find(name, scope, is_type=True)
         return name if found is None else f".{found}"
 
@@ -204,7 +211,7 @@ def _fields(block: Block) -> list[Field]:
 
 
 def _add_presence(message: DescriptorProto) -> None:
-    """Proto3 puts each optional field into a oneof of its own, after all real ones."""
+    """Put each optional field of proto3 into a oneof of its own, after all real ones, as `protoc` does."""
     taken = {one.name for one in message.field} | {one.name for one in message.oneof_decl}
     for field in message.field:
         if field.proto3_optional:
@@ -221,5 +228,5 @@ def _reserved_names(ranges: Ranges) -> list[str]:
 
 
 def _ranges(ranges: Ranges, highest: int) -> list[tuple[int, int]]:
-    """The first and the last number of each."""
+    """Return the first and the last number of each range. `max` becomes `highest`."""
     return [(first, first if last is None else highest if isinstance(last, str) else last) for first, last in ranges.ranges]

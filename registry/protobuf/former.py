@@ -1,4 +1,4 @@
-"""A schema as nodes without exact Protobuf store it: its client must still find that version. See `Version.is_exact`.
+"""The lossy reading of Protobuf by nodes that do not set `Version.is_exact`. Clients must still find the versions of such nodes.
 
 Such nodes read octal numbers as decimal ones, hexadecimal values as strings, and escapes as characters. They drop the options of
 groups. Of a descriptor they keep only Protobuf's own options with a single value, and its groups become messages. They take a
@@ -23,7 +23,7 @@ DROPPED = re.compile(r"\(|features\b|json_name$|targets$")
 
 
 def former(text: str) -> File:
-    """The text must be a schema."""
+    """Parse a valid schema with the losses of a node that does not store Protobuf exactly."""
     if not is_descriptor(text):
         return _InexactParser(text).file()
     descriptor = FileDescriptorProto.FromString(base64.b64decode(text))
@@ -46,6 +46,8 @@ def former(text: str) -> File:
 
 
 class _InexactParser(Parser):
+    """A parser that reproduces how such nodes misread numbers, strings and the options of groups."""
+
     def __init__(self, text: str) -> None:
         super().__init__(text)
         self._spans = [token.span(1) for token in TOKEN.finditer(text)]
@@ -79,6 +81,7 @@ def _character(escape: re.Match[str]) -> str:
 
 
 def _plain(elements: list[Element], *, with_options: bool) -> list[Element]:
+    """Return the elements without the options and visibilities that such nodes drop from a descriptor."""
     found = list[Element]()
     for one in elements:
         match one:

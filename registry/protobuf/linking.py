@@ -1,4 +1,4 @@
-"""A file together with those that it imports: only then is known what its names mean.
+"""Linking of a file with those that it imports, which resolves its names.
 
 tree -> describing.py -> Protobuf's own options -> a pool of Protobuf's library checks it -> custom options
 """
@@ -32,7 +32,10 @@ IMPORTS_MAX = 1_000  # files that are kept parsed
 
 
 class Linked(Value, frozen=True):
-    """`descriptor` has all options that are not `omitted`. `file` is for reading data."""
+    """A Protobuf file whose imports and names are resolved.
+
+    `descriptor` has all options that are not `omitted`. `file` is for reading data.
+    """
 
     descriptor: FileDescriptorProto
     file: FileDescriptor
@@ -41,14 +44,17 @@ class Linked(Value, frozen=True):
 
 @dataclass(frozen=True, slots=True, eq=False)
 class _Imported:
-    """`exported` has its own names, and those of its public imports."""
+    """An imported file: its serialized descriptor, and the names that it and its public imports define."""
 
     data: bytes
     exported: tuple[Symbols, ...]
 
 
 def linked(file: File, others: Mapping[str, str], *, with_features: bool = True) -> Linked:
-    """`others` are the texts of references by name. Raises ProtobufError."""
+    """Resolve a file's imports and names, and validate it.
+
+    `others` has the texts of its references by name. Raises ProtobufError.
+    """
     linker = _Linker(others, with_features=with_features)
     try:
         names = _names(symbols_of(file), linker.add_all(file.imports))
@@ -65,6 +71,8 @@ def linked(file: File, others: Mapping[str, str], *, with_features: bool = True)
 
 
 class _Linker:
+    """The loader of imported files into one descriptor pool."""
+
     def __init__(self, others: Mapping[str, str], *, with_features: bool) -> None:
         self._others, self._with_features = others, with_features
         self._added: dict[str, _Imported | None] = {}  # None while its imports are added
@@ -74,6 +82,7 @@ class _Linker:
         return tuple(map(self._add, (one.name for one in imports)))
 
     def _add(self, name: str) -> _Imported:
+        """Add an imported file to the pool once, after its own imports. Raises ProtobufError for a cycle."""
         if name not in self._added:
             self._added[name] = None
             source = self._source(name)
@@ -86,7 +95,7 @@ class _Linker:
         return found
 
     def _source(self, name: str) -> str | tuple[str, ...] | None:
-        """The text; None for a built-in file; or the files that stand in for it.
+        """Return the text of an imported file; None for a built-in file; or the names of the references that stand in for it.
 
         A reference may have another name than the import: what matters is that the types are there.
         """
@@ -99,6 +108,7 @@ class _Linker:
 
 @lru_cache(maxsize=IMPORTS_MAX)
 def _tree(name: str, source: str | tuple[str, ...] | None) -> File:
+    """Return the tree of an imported file, from the result of `_Linker._source`."""
     if isinstance(source, tuple):
         return File(imports=[Import(other, "public") for other in source])
     return builtin(name) if source is None else read(source)[0]
@@ -106,7 +116,7 @@ def _tree(name: str, source: str | tuple[str, ...] | None) -> File:
 
 @lru_cache(maxsize=IMPORTS_MAX)
 def _imported(name: str, source: str | tuple[str, ...] | None, imports: tuple[_Imported, ...], with_features: bool) -> _Imported:
-    """Without its custom options, which mean nothing to the file that imports it."""
+    """Build the descriptor of an imported file, without its custom options, which mean nothing to the importer."""
     file = _tree(name, source)
     symbols = symbols_of(file)
     descriptor, _, _ = _described(file, name, _names(symbols, imports), with_features=with_features)
@@ -123,6 +133,7 @@ def _names(own: Symbols, imports: Sequence[_Imported]) -> Names:
 
 
 def _described(file: File, name: str, names: Names, *, with_features: bool) -> tuple[FileDescriptorProto, list[Placed], Omitted]:
+    """Build a file's descriptor, and set Protobuf's standard options in it."""
     descriptor, placed = described(file, name, names)
     omitted = Omitted()
     for one in placed:
@@ -131,14 +142,14 @@ def _described(file: File, name: str, names: Names, *, with_features: bool) -> t
 
 
 def with_imports(file: File, names: Iterable[str]) -> File:
-    """Those that it lacks are added."""
+    """Return the file with an import added for each name that it does not import yet."""
     present = {one.name for one in file.imports}
     imports = [*file.imports, *(Import(name) for name in names if name not in present)]
     return replace(file, imports=sorted(imports, key=lambda one: one.kind == "option"))
 
 
 def _for_pool(descriptor: FileDescriptorProto) -> bytes:
-    """Without the conflicts of JSON names that `protoc` allows and Protobuf's library does not."""
+    """Serialize a descriptor without the conflicts of JSON names that `protoc` allows and Protobuf's library does not."""
     made = FileDescriptorProto()
     made.CopyFrom(descriptor)
     for message in _messages(made.message_type):
@@ -157,7 +168,7 @@ def _messages(messages: Iterable[DescriptorProto]) -> Iterator[DescriptorProto]:
 
 
 def _complete_types(descriptor: FileDescriptorProto, pool: DescriptorPool) -> None:
-    """Sets the types of fields that only Protobuf's library has found."""
+    """Set the types of the fields whose type names only Protobuf's library could resolve."""
     left = [(descriptor.package, message) for message in descriptor.message_type]
     while left:
         scope, message = left.pop()

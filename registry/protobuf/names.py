@@ -1,4 +1,4 @@
-"""What a name means in a file, by the rules of `protoc`; and the names that it derives from that of a field."""
+"""Name resolution in a Protobuf file by the rules of `protoc`, and the names that `protoc` derives from a field's name."""
 
 from collections.abc import Iterable, Iterator, Mapping
 from functools import cached_property
@@ -15,7 +15,7 @@ Symbols = Mapping[str, str]  # the kind of each full name
 
 
 class Names:
-    """Those that a file can use."""
+    """The full names that are visible in a file, each with its kind."""
 
     def __init__(self, visible: Iterable[Symbols]) -> None:
         self.kinds = dict[str, str]()
@@ -24,14 +24,14 @@ class Names:
 
     @cached_property
     def extensions(self) -> dict[str, list[str]]:
-        """Their full names, by the last part."""
+        """The full names of the visible extensions, by their last part."""
         found = dict[str, list[str]]()
         for name in (name for name, kind in self.kinds.items() if kind == EXTENSION):
             found.setdefault(name.rpartition(".")[2], []).append(name)
         return found
 
     def find(self, name: str, scope: str, *, is_type: bool = False) -> str | None:
-        """The full name. The innermost scope that has the first part of the name decides."""
+        """Resolve a name that is used in `scope` to a full name, or None. The innermost scope that has its first part decides."""
         if name.startswith("."):
             return name[1:] if name[1:] in self.kinds else None
         first, dot, _ = name.partition(".")
@@ -45,7 +45,10 @@ class Names:
 
 
 def symbols_of(file: File) -> dict[str, str]:
-    """Raises ProtobufError if the names are too long: each full name repeats those around it."""
+    """Return the kind of each full name that a file defines.
+
+    Raises ProtobufError if the names are too long together: each full name repeats those around it.
+    """
     if len(file.package) > PACKAGE_MAX:
         raise ProtobufError(f"the name of the package has more than {PACKAGE_MAX} characters")
     parts = file.package.split(".") if file.package else []
@@ -58,6 +61,7 @@ def symbols_of(file: File) -> dict[str, str]:
 
 
 def _symbols(elements: Iterable[Element], scope: str, of_fields: str) -> Iterator[tuple[str, str]]:
+    """Yield the full name and the kind of everything that the elements define. Fields get the kind `of_fields`."""
     for element in elements:
         match element:
             case Block(kind="extend"):
@@ -77,14 +81,16 @@ def _symbols(elements: Iterable[Element], scope: str, of_fields: str) -> Iterato
 
 
 def within(scope: str, name: str) -> str:
+    """Return the full name of `name` in a scope."""
     return f"{scope}.{name}" if scope else name
 
 
 def json_name(name: str) -> str:
+    """Return the default JSON name of a field: `order_id` becomes `orderId`."""
     first, *others = name.split("_")
     return first + "".join(part[:1].upper() + part[1:] for part in others)
 
 
 def entry_name(name: str) -> str:
-    """Of the message for the pairs of a map."""
+    """Return the name of the message for the entries of a map field: `unit_prices` becomes `UnitPricesEntry`."""
     return f"{json_name(f'_{name}')}Entry"

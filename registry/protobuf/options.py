@@ -1,4 +1,4 @@
-"""Options between a tree and a descriptor, where they are fields of a message such as `FieldOptions`.
+"""Converts options between a tree and a descriptor, where they are fields of a message such as `FieldOptions`.
 
 Protobuf's own options are set before the file is linked, because they decide what is valid. Custom options are extensions, and
 are set afterwards: a file can define the options that it uses.
@@ -27,7 +27,7 @@ UNFIT = (text_format.Error, ValueError, TypeError, KeyError)
 
 @dataclass(frozen=True, slots=True)
 class Placed:
-    """The options of a part of a descriptor. Their names are searched from `scope` outwards."""
+    """A part of a descriptor, with the options to set on it. Their names are resolved from `scope` outwards."""
 
     part: Any
     scope: str
@@ -37,7 +37,10 @@ class Placed:
 
 @dataclass(slots=True)
 class Omitted:
-    """The options that are not in the descriptor. Those with an unknown name are no fault: Confluent's registry accepts them."""
+    """The options that could not be set in a descriptor, and the errors of those that are invalid.
+
+    An unknown name is no error, because Confluent's registry accepts it.
+    """
 
     options: list[str] = field(default_factory=list)
     faults: list[str] = field(default_factory=list)
@@ -51,6 +54,7 @@ class Omitted:
 
 
 def set_standard(placed: Placed, omitted: Omitted, *, with_features: bool) -> None:
+    """Set Protobuf's own options on a part of a descriptor. Those that cannot be set are added to `omitted`."""
     for option in placed.options:
         if _is_custom(option):
             continue
@@ -65,6 +69,7 @@ def set_standard(placed: Placed, omitted: Omitted, *, with_features: bool) -> No
 
 
 def set_custom(placed: Placed, names: Names, pool: DescriptorPool, omitted: Omitted) -> None:
+    """Set the options that are extensions on a part of a descriptor. Those that cannot be set are added to `omitted`."""
     made = None
     for option in filter(_is_custom, placed.options):
         try:
@@ -92,7 +97,7 @@ def _inner(value: Value) -> list[Option]:
 
 
 def _nested(option: Option) -> Option:
-    """`(a).b = 1` as `(a) = { b: 1 }`."""
+    """Rewrite an option with a dotted name as nested literals: `(a).b = 1` becomes `(a) = { b: 1 }`."""
     *outer, last = PART.findall(option.name)
     made = Option(last, Word("0") if option.value == Word("-0") else option.value)  # outside of a literal, it is an integer
     for name in reversed(outer):
@@ -101,7 +106,7 @@ def _nested(option: Option) -> Option:
 
 
 def _resolved(option: Option, scope: str, names: Names) -> Option:
-    """With the full names of extensions. Raises KeyError for an unknown one."""
+    """Return the option with the full names of extensions. Raises KeyError for an unknown extension."""
     name = option.name
     if name[0] in "([" and "/" not in name:
         found = names.find(name[1:-1], scope)
@@ -112,7 +117,10 @@ def _resolved(option: Option, scope: str, names: Names) -> Option:
 
 
 def _extension_ending(name: str, names: Names) -> str:
-    """Within a literal, `protoc` searches from the type of the literal, which is not known here. Raises KeyError."""
+    """Return an extension whose full name ends with `name`, or raise KeyError.
+
+    Within a literal, `protoc` searches from the type of the literal, which is not known here.
+    """
     if name[0] == "[":
         for full in names.extensions.get(name[1:-1].rpartition(".")[2], ()):
             if f".{full}".endswith(f".{name[1:-1]}"):
@@ -131,7 +139,10 @@ def _text(option: Option) -> str:
 
 
 def _empty(options: Message, pool: DescriptorPool) -> Message:
-    """Of the same type, but with the extensions of the pool. Raises KeyError if no file of the pool can have any."""
+    """Return an empty options message of the same type that knows the pool's extensions.
+
+    Raises KeyError if no file of the pool can have any.
+    """
     return GetMessageClass(pool.FindMessageTypeByName(options.DESCRIPTOR.full_name))()
 
 
@@ -139,7 +150,10 @@ def _empty(options: Message, pool: DescriptorPool) -> Message:
 
 
 def options_of(options: Message, pool: DescriptorPool | None, unknown: list[str]) -> list[Option]:
-    """Without a pool, only Protobuf's own. Options that the pool does not define are added to `unknown`."""
+    """Convert a descriptor's options message into options of a tree.
+
+    Without a pool, only Protobuf's own options are returned. Options that the pool does not define are added to `unknown`.
+    """
     data = options.SerializePartialToString()
     if not data:
         return []
@@ -159,6 +173,7 @@ def options_of(options: Message, pool: DescriptorPool | None, unknown: list[str]
 
 
 def _fields(message: Any, unknown: list[str], *, with_extensions: bool) -> Iterator[Option]:
+    """Yield the fields that are set in a message as options, and add its unknown fields to `unknown`."""
     others: Any = UnknownFieldSet(message)
     unknown += [f"{one.field_number} of {message.DESCRIPTOR.full_name}" for one in others]
 

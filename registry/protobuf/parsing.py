@@ -1,4 +1,4 @@
-"""From the text of a `.proto` file to its tree, by the grammar of `protoc`."""
+"""The parser of `.proto` files, which follows the grammar of `protoc`."""
 
 from collections.abc import Callable
 from typing import NoReturn, TypeVar
@@ -14,12 +14,15 @@ T = TypeVar("T")
 
 
 def parse(text: str) -> File:
-    """Raises ProtobufError."""
+    """Parse the text of a `.proto` file into a tree. Raises ProtobufError."""
     return Parser(text).file()
 
 
 class Parser:
-    """For one text. Each method reads what its name says. `former.py` replaces the public ones."""
+    """A recursive-descent parser for one `.proto` text.
+
+    Each method consumes the construct that it names. `former.py` overrides some of the public methods.
+    """
 
     def __init__(self, text: str) -> None:
         self.text = text
@@ -60,6 +63,7 @@ class Parser:
         return Block("extend", self._type(), self._fields()) if self._take("extend") else None
 
     def _body(self, read: Callable[[], T]) -> list[T | Option]:
+        """Parse a block in braces. `read` parses each statement that is not an option."""
         self._expect("{")
         self._descend()
         found = list[T | Option]()
@@ -128,6 +132,7 @@ class Parser:
         return Method(name, given, returned, streams_input, streams_output, options)
 
     def _argument(self) -> tuple[bool, str]:
+        """Parse the request or response of an `rpc`, and return whether it is a stream, and its type."""
         self._expect("(")
         found = self._take("stream") is not None, self._type()
         self._expect(")")
@@ -163,7 +168,7 @@ class Parser:
         return Option(".".join(parts), self._value() if self._next() == "{" else self.scalar())
 
     def _value(self) -> Value:
-        """In Protobuf's text format."""
+        """Parse a scalar, a list or a message in Protobuf's text format."""
         opening = self._take("{", "<", "[")
         if opening is None:
             return self.scalar()
@@ -213,7 +218,7 @@ class Parser:
     # --- tokens
 
     def string(self) -> str:
-        """Adjacent strings are one."""
+        """Parse a string literal. Adjacent literals are concatenated."""
         parts = list[bytes]()
         while not parts or self._is_string():
             if STRING.fullmatch(self._next()) is None:
@@ -253,9 +258,11 @@ class Parser:
         return self.tokens[self.index].startswith(('"', "'"))
 
     def _next(self, ahead: int = 0) -> str:
+        """Return the next token, or a later one, without consuming it. It is empty at the end of the text."""
         return self.tokens[self.index + ahead]
 
     def _take(self, *wanted: str) -> str | None:
+        """Consume and return the next token if it is one of `wanted`; otherwise return None."""
         token = self.tokens[self.index]
         if token not in wanted:
             return None
@@ -268,6 +275,7 @@ class Parser:
         self.index += 1
 
     def _descend(self) -> None:
+        """Enter one more level of nesting, and raise ProtobufError beyond the limit."""
         self._depth += 1
         if self._depth > DEPTH_MAX:
             self._refuse(f"more than {DEPTH_MAX} types or values within each other", back=1)
@@ -276,4 +284,5 @@ class Parser:
         self._refuse(f"expected {wanted}, found {repr(self._next()[:40]) if self._next() else 'the end of the text'}")
 
     def _refuse(self, reason: str, *, back: int = 0) -> NoReturn:
+        """Raise ProtobufError with the line and column of the next token, or of the one `back` tokens before it."""
         raise ProtobufError(f"{place_of(self.text, self.index - back)}: {reason}")

@@ -20,11 +20,15 @@ _parsed = lru_cache(maxsize=2)(parse)  # a large text is read for its size, and 
 
 
 def is_descriptor(text: str) -> bool:
+    """Return whether a schema's text is a descriptor in base64, and not the source of a `.proto` file."""
     return BASE64.fullmatch(text) is not None and not text.lstrip().startswith("//")
 
 
 def read(text: str, pool: DescriptorPool | None = None) -> tuple[File, list[str]]:
-    """The tree, and the options of a descriptor that the pool does not define. Nobody may change it. Raises ProtobufError."""
+    """Parse a schema in either form, and return its tree and the options of a descriptor that the pool does not define.
+
+    The tree may be cached, and must not be modified. Raises ProtobufError.
+    """
     if not is_descriptor(text):
         return _parsed(text), []
     try:

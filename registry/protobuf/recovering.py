@@ -1,4 +1,4 @@
-"""A descriptor as a tree. Some clients register descriptors, which contain no text.
+"""Converts a descriptor into a tree. Some clients register descriptors, which contain no source text.
 
 The names of types are full and begin with a dot, so that two trees are equal if their schemas are.
 """
@@ -26,7 +26,10 @@ VISIBILITY_NAMES = {number: name for name, number in VISIBILITIES.items()}
 
 
 def recovered(file: FileDescriptorProto, pool: DescriptorPool | None = None) -> tuple[File, list[str]]:
-    """The tree, and the options that it lacks because the pool does not define them. Raises ValueError and LookupError."""
+    """Convert a descriptor into a tree, and return it with the options that were left out because the pool lacks them.
+
+    Raises ValueError and LookupError.
+    """
     recovery = _Recovery(file.syntax or "proto2", pool)
     kinds = dict.fromkeys(file.weak_dependency, "weak") | dict.fromkeys(file.public_dependency, "public")
     imports = [Import(string_of(name), kinds.get(index, "")) for index, name in enumerate(file.dependency)]
@@ -38,6 +41,8 @@ def recovered(file: FileDescriptorProto, pool: DescriptorPool | None = None) -> 
 
 
 class _Recovery:
+    """The converter of one file's descriptor into elements of a tree. It collects undefined options in `unknown`."""
+
     def __init__(self, syntax: str, pool: DescriptorPool | None) -> None:
         self.syntax, self._pool = syntax, pool
         self.unknown: list[str] = []
@@ -46,7 +51,10 @@ class _Recovery:
         return options_of(part.options, self._pool, self.unknown) if part.HasField("options") else []
 
     def definitions(self, parent: Any, messages: Iterable[DescriptorProto], scope: str) -> list[Element]:
-        """Of a file or a message. The messages of maps and groups are written with their fields."""
+        """Return the messages, enums and extensions of a file or a message.
+
+        The messages of maps and groups are left out: they are written with their fields.
+        """
         by_name = {one.name: one for one in messages}
         fields = (*parent.extension, *getattr(parent, "field", ()))
         groups = {_simple(field) for field in fields if self._is_group(field) and _is_within(field, scope)}
@@ -120,11 +128,12 @@ class _Recovery:
 
 
 def _simple(field: FieldDescriptorProto) -> str:
+    """Return the last part of the name of a field's type."""
     return field.type_name.rpartition(".")[2]
 
 
 def _is_within(field: FieldDescriptorProto, scope: str) -> bool:
-    """Whether the name of its type leads into this scope. Some libraries write relative names."""
+    """Return whether the field's type is defined directly in this scope. Some libraries write relative names."""
     full = f".{within(scope, _simple(field))}"
     return full == field.type_name or full.endswith(f".{field.type_name}")
 
@@ -138,4 +147,5 @@ def _visibility(part: Any) -> str:
 
 
 def _range(first: int, last: int, highest: int) -> tuple[int, int | str | None]:
+    """Return a range as the tree has it: its end is None for a single number, and `max` if it is `highest`."""
     return first, None if first == last else "max" if last == highest else last

@@ -1,4 +1,4 @@
-"""Protobuf for the registry."""
+"""The registry's `Parsed` interface, implemented for Protobuf."""
 
 import base64
 from collections.abc import Iterable, Sequence
@@ -27,10 +27,14 @@ from .writing import ordered, written
 
 
 class ProtobufSchema:
-    """From the text of a `.proto` file, or from a descriptor in base64, as Confluent's client for Python sends it."""
+    """A parsed and linked Protobuf schema.
+
+    `Parsed` describes its methods. Its source is the text of a `.proto` file, or a descriptor in base64, as Confluent's client
+    for Python sends it.
+    """
 
     def __init__(self, text: str, referenced: Iterable[Named]) -> None:
-        """Raises ProtobufError."""
+        """Parse the schema, and link it with the referenced ones. Raises ProtobufError."""
         self._source, self._others = text, dict(referenced)
         self._faults: list[str] = []  # for `check_new`
         self._unimported: ProtobufError | None = None  # for `check_strictly`
@@ -43,13 +47,16 @@ class ProtobufSchema:
 
     @staticmethod
     def is_larger(text: str, bytes_max: int) -> bool:
-        """A descriptor is not measured: it can have comments, too."""
+        """Return whether the canonical text exceeds `bytes_max`.
+
+        A descriptor is not measured, because it can have comments too.
+        """
         if is_descriptor(text):
             return False
         return sum(map(len, tokens_of(text))) > bytes_max or size_as_string(written(read(text)[0])) > bytes_max
 
     def _link(self) -> Linked:
-        """A stored schema must stay readable, even if its features are not valid."""
+        """Link the file, without its features if they are invalid: a stored schema must stay readable."""
         try:
             return self._link_with(with_features=True)
         except ProtobufError as error:
@@ -61,7 +68,7 @@ class ProtobufSchema:
             return found
 
     def _link_with(self, *, with_features: bool) -> Linked:
-        """Confluent's options, and the types of references, are found without an import."""
+        """Link the file, adding the imports that it lacks for its references and for Confluent's options."""
         file = self._file
         try:
             found = linked(file, self._others, with_features=with_features)
@@ -89,14 +96,17 @@ class ProtobufSchema:
 
     @cached_property
     def meaning(self) -> str:
-        """The descriptor as a text, the options that it lacks, and the references."""
+        """A text for comparing schemas: the normalized descriptor, the options that it lacks, and the referenced texts."""
         file, _ = recovered(self._linked.descriptor, self.file.pool)
         file = replace(file, imports=[one for one in file.imports if one.name != META])
         others = [text for _, text in sorted(self._others.items())]
         return "\0".join((written(ordered(file)), *sorted(self._linked.omitted.options), *others))
 
     def former_texts(self) -> list[str]:
-        """Empty if its features change the data: a version without them cannot read these."""
+        """Return the canonical and the normalized text as an inexact version would have them.
+
+        The list is empty if the schema's features change the encoding: a version without them could not read the data.
+        """
         file = former(self._source)
         with suppress(ProtobufError):
             bare = ProtobufSchema(written(file), self._others.items()) if file.edition else self
@@ -105,7 +115,7 @@ class ProtobufSchema:
         return [written(file), written(ordered(file, keeps_defaults=False))]
 
     def shown(self, format_name: str) -> str:
-        """`serialized` is the descriptor in base64."""
+        """Return the descriptor in base64 for the format `serialized`, and otherwise the canonical text."""
         if format_name != "serialized":
             return self.text
         made = FileDescriptorProto()
@@ -114,11 +124,12 @@ class ProtobufSchema:
         return base64.b64encode(made.SerializePartialToString()).decode()
 
     def check_new(self) -> None:
-        """Its features, and the values of its options, are valid."""
+        """Raise ProtobufError if a feature or an option of the schema is not valid."""
         if self._faults:
             raise ProtobufError(self._faults[0])
 
     def check_strictly(self) -> None:
+        """Raise ProtobufError if the schema uses types of a reference without importing it."""
         if self._unimported is not None:
             raise self._unimported
 

@@ -11,11 +11,12 @@ KEY = "tags"
 
 
 def tagged_places(file: File) -> list[Tagged]:
+    """Return the messages and fields of the file that have tags, each with its tags."""
     return [Tagged(place, tuple(tags)) for place, options in _places(file) if (tags := _tags(place, options))]
 
 
 def change_tags(file: File, added: Tags, removed: Tags) -> None:
-    """In place. Raises ValueError for a place that does not exist."""
+    """Add and remove tags by modifying the tree. Raises ValueError for a path that does not exist."""
     places = dict(_places(file))
     for place in dict.fromkeys((*added, *removed)):
         options = places.get(TagTarget(place.path.removeprefix("."), place.kind))
@@ -32,7 +33,10 @@ def change_tags(file: File, added: Tags, removed: Tags) -> None:
 
 
 def _places(file: File) -> Iterator[tuple[TagTarget, list[Any]]]:
-    """Each with the list that has its options. Those of a message are among its elements."""
+    """Yield each message and field that can have tags, with the list that contains its options.
+
+    The options of a message are among its elements.
+    """
     left = [("", element) for element in reversed(file.elements)]
     while left:
         scope, element = left.pop()
@@ -47,7 +51,10 @@ def _places(file: File) -> Iterator[tuple[TagTarget, list[Any]]]:
 
 
 def _tags(place: TagTarget, options: list[Any]) -> list[str]:
-    """From `(confluent.field_meta) = { tags: ["PII"] }` or `(confluent.field_meta).tags = "PII"`."""
+    """Return the tags in the options of a message or a field.
+
+    They are written as `(confluent.field_meta) = { tags: ["PII"] }` or as `(confluent.field_meta).tags = "PII"`.
+    """
     name, found = OPTIONS[place.kind], list[str]()
     for option in options_in(options):
         values = [option.value] if _name(option) == f"{name}.{KEY}" else []

@@ -1,4 +1,4 @@
-"""The words of a `.proto` file, and the values of its literals."""
+"""The tokens of a `.proto` file, and the values of its literals."""
 
 import re
 from itertools import islice
@@ -19,12 +19,12 @@ UNICODE_MAX = 0x10FFFF
 
 
 def tokens_of(text: str) -> list[str]:
-    """Without comments. The last one is empty."""
+    """Split the text of a `.proto` file into tokens, without comments. The last token is empty."""
     return TOKEN.findall(text)
 
 
 def place_of(text: str, index: int) -> str:
-    """Of the token with this index."""
+    """Return the line and column of the token with this index, as text for an error message."""
     found = next(islice(TOKEN.finditer(text), index, None), None)
     start = len(text) if found is None else found.start(1)
     line, column = text.count("\n", 0, start) + 1, start - text.rfind("\n", 0, start)
@@ -32,14 +32,14 @@ def place_of(text: str, index: int) -> str:
 
 
 def integer_of(token: str) -> int | None:
-    """Decimal, octal or hexadecimal; None if it is no integer."""
+    """Parse a decimal, octal or hexadecimal token; None if it is not an integer."""
     if INTEGER.fullmatch(token) is None:
         return None
     return int(token, 16 if token[1:2] in ("x", "X") else 8 if token[0] == "0" else 10)
 
 
 def unescaped(text: str) -> bytes:
-    """The bytes that the text between two quotes means. Raises ValueError."""
+    """Decode the escape sequences in the content of a string literal, and return its bytes. Raises ValueError."""
     return ESCAPE.sub(_bytes, text.encode(errors="surrogateescape"))
 
 

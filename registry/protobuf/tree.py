@@ -18,7 +18,10 @@ class Word:
 
 @dataclass(slots=True)
 class Option:
-    """Also a field of a `Literal`. In a string, a byte that is not UTF-8 is a surrogate (`surrogateescape`)."""
+    """An option's name and value, or a field of a `Literal`.
+
+    In a string, a byte that is not UTF-8 is a surrogate (`surrogateescape`).
+    """
 
     name: str
     value: "Value"
@@ -36,7 +39,7 @@ Value = str | Word | Literal | list["Value"]
 
 @dataclass(slots=True)
 class Field:
-    """A map has the type of its `key`. A group has a `body`, and the name of its message."""
+    """A field of a message. For a map, `key` is the type of its keys. A group has a `body`, and the name of its message."""
 
     name: str
     number: int
@@ -56,7 +59,10 @@ class EnumValue:
 
 @dataclass(slots=True)
 class Ranges:
-    """`kind` is `reserved` or `extensions`. A range has its first number and its last one, which can be `max` or missing."""
+    """A `reserved` or `extensions` statement, as `kind` says.
+
+    A range has its first number and its last one, which can be `max` or None.
+    """
 
     kind: str
     ranges: list[tuple[int, int | str | None]] = field(default_factory=list)
@@ -76,7 +82,7 @@ class Method:
 
 @dataclass(slots=True)
 class Block:
-    """`kind` is `message`, `enum`, `oneof`, `extend` or `service`. `visibility` is `export`, `local` or empty."""
+    """A definition in braces: a `message`, `enum`, `oneof`, `extend` or `service`. `visibility` is `export`, `local` or empty."""
 
     kind: str
     name: str
@@ -89,7 +95,7 @@ Element = Option | Field | EnumValue | Ranges | Method | Block
 
 @dataclass(frozen=True, slots=True)
 class Import:
-    """`kind` is `public`, `weak`, `option` or empty."""
+    """An import statement. `kind` is `public`, `weak`, `option` or empty."""
 
     name: str
     kind: str = ""
@@ -97,7 +103,7 @@ class Import:
 
 @dataclass(slots=True)
 class File:
-    """If it has an edition, its syntax is `editions`."""
+    """The syntax tree of a `.proto` file. If it has an edition, its syntax is `editions`."""
 
     syntax: str = "proto2"
     edition: str = ""
@@ -107,7 +113,7 @@ class File:
 
 
 def kind_of(element: Element) -> str:
-    """The keyword of a block or of ranges; otherwise `option`, `group` or `member`."""
+    """Return the kind of an element: the keyword of a block or of ranges; otherwise `option`, `group` or `member`."""
     if isinstance(element, Block | Ranges):
         return element.kind
     if isinstance(element, Option):

@@ -1,4 +1,4 @@
-"""A tree as text again: the same for all authors, whatever their spaces, line breaks and comments.
+"""Writes a tree as canonical text, which does not depend on the author's spaces, line breaks and comments.
 
 The layout is that of the library Wire, which Confluent's registry and Karapace use: a schema has the same text, and so the same
 GUID, in all of them.
@@ -22,7 +22,7 @@ ESCAPES = {
 
 
 def written(file: File) -> str:
-    """The head of the file, its imports, its options, and then its types, extensions and services."""
+    """Return the canonical text of a file: its head, imports and options, and then its types, extensions and services."""
     head = [f"edition = {value_text(file.edition)};" if file.edition else f'syntax = "{file.syntax}";']
     head += [f"package {file.package};"] if file.package else []
     imports = [f"import {f'{one.kind} '.lstrip()}{value_text(one.name)};" for one in file.imports]
@@ -31,7 +31,10 @@ def written(file: File) -> str:
 
 
 def ordered(file: File, *, keeps_defaults: bool = True) -> File:
-    """With imports, options and fields in an order that does not depend on the author. An enum's first value is its default."""
+    """Return the file with its imports, options and fields sorted, so that their order does not depend on the author.
+
+    With `keeps_defaults`, an enum's first value stays first, because it is the default.
+    """
 
     def in_order(elements: list[Element]) -> list[Element]:
         found = sorted((replace(one, elements=in_order(one.elements)) if _is_type(one) else one for one in elements), key=_rank)
@@ -51,7 +54,7 @@ def _is_type(element: Element) -> TypeGuard[Block]:
 
 
 def _rank(element: Element) -> tuple[int, str]:
-    """Types keep their order: clients name a message by its position."""
+    """Return the sort key of an element. Types keep their order, because clients name a message by its position."""
     match element:
         case Option():
             return 0, element.name
@@ -63,6 +66,7 @@ def _rank(element: Element) -> tuple[int, str]:
 
 
 def _grouped(elements: Iterable[Element], groups: Sequence[str]) -> list[list[Element]]:
+    """Distribute the elements into one list for each entry of `groups`, which names kinds of elements."""
     found: list[list[Element]] = [[] for _ in groups]
     places = {kind: index for index, group in enumerate(groups) for kind in group.split()}
     for element in elements:
@@ -100,6 +104,7 @@ def _lines(element: Element) -> list[str]:
 
 
 def _block(head: str, *groups: Iterable[Element]) -> list[str]:
+    """Return the lines of a block in braces, with an empty line between its groups of elements."""
     lines = list[str]()
     for group in groups:
         found = []
@@ -111,7 +116,7 @@ def _block(head: str, *groups: Iterable[Element]) -> list[str]:
 
 
 def _with_options(text: str, options: Sequence[Option]) -> str:
-    """Several options have lines of their own."""
+    """Append options in brackets to a declaration. If there are several, each gets its own line."""
     if len(options) < 2:
         return f"{text} [{option_text(options[0])}]" if options else text
     return _listed(f"{text} [", list(map(option_text, options)), "]")
@@ -122,7 +127,7 @@ def option_text(option: Option) -> str:
 
 
 def value_text(value: Value) -> str:
-    """Also valid in Protobuf's text format."""
+    """Return an option's value as source text, which is also valid in Protobuf's text format."""
     match value:
         case Literal():
             return _listed("{", [f"{field.name}: {value_text(field.value)}" for field in value.fields], "}")
@@ -134,5 +139,5 @@ def value_text(value: Value) -> str:
 
 
 def _listed(start: str, items: Sequence[str], end: str) -> str:
-    """Each with lines of its own."""
+    """Join items between two brackets, separated by commas, each indented on lines of its own."""
     return f"{start}\n  " + ",\n".join(items).replace("\n", "\n  ") + f"\n{end}" if items else f"{start}\n{end}"

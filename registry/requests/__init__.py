@@ -1,4 +1,4 @@
-"""What is decided about each request: one file for each family of paths.
+"""The functions that decide the registry's requests: one file for each family of paths.
 
 Change here: what the registry answers to a path, and which records it logs.
 """

@@ -34,7 +34,7 @@ UNEXPECTED = 500
 
 @dataclass(frozen=True, slots=True)
 class Wish:
-    """What a request says about one association. None: nothing."""
+    """One association as a request describes it. None means that the request leaves the field out."""
 
     subject: str | None
     kind: str
@@ -45,12 +45,15 @@ class Wish:
 
 
 class Resource(Value, frozen=True):
+    """The topic that a request about associations names. `id` can be None in a dry run or a query."""
+
     name: str
     namespace: str
     id: str | None
     type: str = TOPIC
 
     def default_subject(self, kind: str) -> str:
+        """Return the subject of the topic's strong association. `kind` is `key` or `value`."""
         return f":.{self.namespace}:{self.name}-{kind}"
 
     def body(self, associations: Iterable[dict[str, Any]]) -> dict[str, Any]:
@@ -60,7 +63,7 @@ class Resource(Value, frozen=True):
 
 
 class Changes:
-    """The state while one request changes several things, and what must be logged for it."""
+    """The records that one request has produced so far, and the state after them."""
 
     def __init__(self, state: State) -> None:
         self.state = state
@@ -72,7 +75,7 @@ class Changes:
             self.state = self.state.replay(key, value)
 
 
-# --- questions
+# --- queries
 
 
 def get_by_subject(state: State, call: Call) -> Decision:
@@ -85,12 +88,13 @@ def get_by_resource(state: State, call: Call) -> Decision:
 
 
 def get_by_name(state: State, call: Call) -> Decision:
-    """`-` stands for any name, and for any namespace."""
+    """Respond with the associations of a topic, by its namespace and name. `-` matches any namespace or name."""
     namespace, name = call.path["namespace"], call.path["name"]
     return _found(state, call, lambda one: name in (ANY, one.resource_name) and namespace in (ANY, one.resource_namespace))
 
 
 def _found(state: State, call: Call, matches: Callable[[Association], bool]) -> Decision:
+    """Respond with a page of the associations that satisfy `matches` and the filters of the query."""
     kinds, lifecycle = call.query.get("associationType", ()), call.text("lifecycle").upper()
     found = [
         one.body
@@ -106,6 +110,7 @@ def _matching(state: State, matches: Callable[[Association], bool]) -> list[Asso
 
 
 def batch_get(state: State, call: Call) -> Decision:
+    """Respond to several queries for associations, each with its own result or error."""
     results = []
     for query in _requests(call):
         try:
@@ -116,6 +121,7 @@ def batch_get(state: State, call: Call) -> Decision:
 
 
 def _described(state: State, query: dict[str, Any], call: Call) -> dict[str, Any]:
+    """Return the result of one query of a batch: the topic and its matching associations."""
     resource_id, name, namespace = (query.get(key) for key in ("resourceId", "resourceName", "resourceNamespace"))
     if not resource_id and not name:
         raise _invalid("resourceId", "either resourceId or resourceName must be specified")
@@ -143,6 +149,7 @@ def _is_named(one: Association, name: str | None, namespace: str | None) -> bool
 
 
 def _info(state: State, one: Association, call: Call, *, with_schema: bool) -> dict[str, Any]:
+    """Return an association as a part of a response; with `with_schema`, including its subject's latest version."""
     made = {"subject": one.subject, "associationType": one.association_type, "lifecycle": one.lifecycle, "frozen": one.is_frozen}
     version = state.version(one.subject, LATEST) if with_schema else None
     return made if version is None else made | {"schema": version_body(state, version, call)}
@@ -152,10 +159,12 @@ def _info(state: State, one: Association, call: Call, *, with_schema: bool) -> d
 
 
 def create(state: State, call: Call) -> Decision:
+    """Create the associations of a new topic, and register the schemas that come with them."""
     return _changed(state, call, call.object(), is_new=True)
 
 
 def update(state: State, call: Call) -> Decision:
+    """Add or change associations of an existing topic."""
     body = call.object()
     if body.setdefault("resourceId", call.path["resource"]) != call.path["resource"]:
         raise _invalid("resourceId", "Resource ID in the path parameter does not match the resource ID in the request body")
@@ -163,6 +172,7 @@ def update(state: State, call: Call) -> Decision:
 
 
 def _changed(state: State, call: Call, body: dict[str, Any], *, is_new: bool) -> Decision:
+    """Decide a request that creates or updates associations. With `dryRun`, it is only checked."""
     changes, is_trial = Changes(state), call.flag("dryRun")
     resource = _resource(body, is_trial=is_trial)
     wishes = [_wish(resource, one, is_new=is_new) for one in _objects(body.get("associations"), "associations")]
@@ -171,7 +181,7 @@ def _changed(state: State, call: Call, body: dict[str, Any], *, is_new: bool) ->
 
 
 def delete(state: State, call: Call) -> Decision:
-    """With `cascadeLifecycle`, the subjects of strong associations are deleted for good."""
+    """Delete a topic's associations. With `cascadeLifecycle`, the subjects of strong ones are permanently deleted too."""
     kinds, changes = call.query.get("associationType", ()), Changes(state)
     if not _delete(changes, call, call.path["resource"], kinds, is_cascading=call.flag("cascadeLifecycle")):
         resource = call.path["resource"]
@@ -180,7 +190,7 @@ def delete(state: State, call: Call) -> Decision:
 
 
 def _delete(changes: Changes, call: Call, resource_id: str | None, kinds: Sequence[str], *, is_cascading: bool) -> bool:
-    """Whether there were any."""
+    """Add the deletion of a topic's associations to `changes`, and return whether there were any."""
     found = _matching(changes.state, lambda one: one.resource_id == resource_id and (not kinds or one.association_type in kinds))
     for one in found:
         check_writable(changes.state, one.subject)
@@ -197,7 +207,10 @@ def _delete(changes: Changes, call: Call, resource_id: str | None, kinds: Sequen
 
 
 def batch_change(state: State, call: Call) -> Decision:
-    """Each request alone: one that fails does not prevent the others. Neighbouring changes of one kind are applied together."""
+    """Apply several requests that change associations.
+
+    One that fails does not prevent the others. Consecutive operations of one type within a request are applied together.
+    """
     changes, results, is_trial = Changes(state), [], call.flag("dryRun")
     for request in _requests(call):
         one = Changes(changes.state)
@@ -218,6 +231,7 @@ def batch_change(state: State, call: Call) -> Decision:
 def _operate(
     changes: Changes, call: Call, request: dict[str, Any], *, is_trial: bool
 ) -> tuple[Resource, dict[str, dict[str, Any]]]:
+    """Apply the operations of one request of a batch. Return its topic, and the registered schemas by association type."""
     resource, operations = _resource(request, is_trial=is_trial), _objects(request.get("associations"), "associations")
     wishes = [_wish(resource, one, is_new=one.get("opType") == "CREATE") for one in operations]
     if len({wish.kind for wish in wishes}) < len(wishes):
@@ -237,7 +251,7 @@ def _operate(
 def _apply(
     changes: Changes, call: Call, resource: Resource, wishes: list[Wish], *, is_new: bool, is_trial: bool
 ) -> list[dict[str, Any]]:
-    """What was changed. Nothing is, unless everything can be."""
+    """Check all requested associations, then add them and their schemas to `changes`, and describe those that changed."""
     state, old = changes.state, _present(changes.state, resource, is_new=is_new, is_trial=is_trial)
     wishes = [_resolved(state, wish) for wish in wishes]
     if len({wish.kind for wish in wishes}) < len(wishes):
@@ -271,7 +285,10 @@ def _apply(
 
 
 def _present(state: State, resource: Resource, *, is_new: bool, is_trial: bool) -> dict[str, Association]:
-    """The associations of the resource by their types. A trial may come before the topic has an id."""
+    """Return the topic's existing associations by their types.
+
+    A dry run may come before the topic has an id: then its name counts.
+    """
     found = _matching(state, lambda one: one.resource_id == resource.id)
     if not found and is_new and is_trial and resource.id is None:
         named = _matching(state, lambda one: _is_named(one, resource.name, resource.namespace))
@@ -281,6 +298,7 @@ def _present(state: State, resource: Resource, *, is_new: bool, is_trial: bool) 
 
 
 def _resolved(state: State, wish: Wish) -> Wish:
+    """Return the requested association with an alias replaced by its subject, which must be writable."""
     if wish.subject is None:
         return wish
     subject = normal(target(state, wish.subject))
@@ -289,6 +307,7 @@ def _resolved(state: State, wish: Wish) -> Wish:
 
 
 def _completed(resource: Resource, wish: Wish, old: Association | None, *, is_new: bool) -> Wish:
+    """Fill in the subject of a requested association, and check that its fields agree with each other."""
     if old is None and not is_new:
         wish = _with_defaults(wish, is_new=False)
     lifecycle, default = wish.lifecycle or (old.lifecycle if old else None), resource.default_subject(wish.kind)
@@ -311,7 +330,7 @@ def _completed(resource: Resource, wish: Wish, old: Association | None, *, is_ne
 
 
 def _check_change(state: State, call: Call, resource: Resource, wish: Wish, old: Association | None, *, is_new: bool) -> bool:
-    """Whether the association is there already, just as it is wanted. Raises RegistryError if it cannot become so."""
+    """Return whether the association exists already exactly as requested. Raises RegistryError if the change is not allowed."""
     if old is None:
         _check_new(state, call, wish, is_new=is_new)
         return False
@@ -335,6 +354,7 @@ def _check_change(state: State, call: Call, resource: Resource, wish: Wish, old:
 
 
 def _check_new(state: State, call: Call, wish: Wish, *, is_new: bool) -> None:
+    """Raise RegistryError if an association that does not exist yet may not be created as requested."""
     subject = _subject(wish)
     if mode_of(state, subject) == IMPORT:
         return
@@ -351,7 +371,7 @@ def _check_new(state: State, call: Call, wish: Wish, *, is_new: bool) -> None:
 
 
 def _check_subject(state: State, wishes: list[Wish], wish: Wish, old: Association | None) -> None:
-    """Whether the subject may have this association beside the others."""
+    """Raise RegistryError unless the subject may have this association, given its versions, references and associations."""
     subject = _subject(wish)
     if wish.schema is not None and mode_of(state, subject) == IMPORT:
         raise _invalid("schema", f"cannot be provided while subject '{subject}' is in IMPORT mode")
@@ -371,6 +391,7 @@ def _check_subject(state: State, wishes: list[Wish], wish: Wish, old: Associatio
 
 
 def _made(resource: Resource, wish: Wish, old: Association | None, now_ms: int) -> Association:
+    """Build the association to store: a new one, or `old` with the requested changes."""
     lifecycle = wish.lifecycle or (old.lifecycle if old else WEAK)
     if old is not None:
         is_frozen = old.is_frozen if wish.is_frozen is None else wish.is_frozen
@@ -384,6 +405,7 @@ def _made(resource: Resource, wish: Wish, old: Association | None, now_ms: int) 
 
 
 def _wanted(state: State, call: Call, wish: Wish) -> Wanted:
+    """Return the registration request for the schema that comes with an association."""
     assert wish.schema is not None, wish
     normalized = replace(call, query={"normalize": ["true"]} if wish.is_normalized else {})
     return requested(state, _subject(wish), wish.schema, normalized)
@@ -429,6 +451,7 @@ def _name(body: dict[str, Any], key: str) -> str:
 
 
 def _wish(resource: Resource, body: dict[str, Any], *, is_new: bool) -> Wish:
+    """Parse and validate one association in a request."""
     subject, kind, schema = body.get("subject"), body.get("associationType") or "value", body.get("schema")
     if subject is not None and (not isinstance(subject, str) or not subject or any(ord(letter) < 32 for letter in subject)):
         raise _invalid("subject", "must not be empty")
@@ -448,7 +471,11 @@ def _wish(resource: Resource, body: dict[str, Any], *, is_new: bool) -> Wish:
 
 
 def _with_defaults(wish: Wish, *, is_new: bool) -> Wish:
-    """With a schema, an association is strong; otherwise weak, unless the client says so. Only strong ones are frozen."""
+    """Fill in `lifecycle` and `is_frozen`.
+
+    With a schema, an association is strong. Otherwise it is weak, unless the client asks for a strong one. Only strong ones are
+    frozen.
+    """
     if not is_new and wish.schema is not None:
         raise _invalid("schema", "cannot be provided when adding an association to an existing topic")
     if wish.schema is not None and wish.lifecycle == WEAK:

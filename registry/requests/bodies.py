@@ -1,4 +1,4 @@
-"""What an answer says about a schema or a version, in the forms that a client can request.
+"""Response bodies for schemas and versions, in the forms that a client can request.
 
 format=resolved, serialized...   the schema's text in another form
 referenceFormat=qualified        references with their contexts
@@ -17,27 +17,30 @@ ANY_TAG = "*"
 
 
 def version_body(state: State, version: Version, call: Call) -> dict[str, Any]:
+    """Return the response body for a version: its subject, number, id and schema."""
     head = {"subject": version.subject, "version": version.number, "id": version.id}
     return head | stored_body(state, version, call)
 
 
 def stored_body(state: State, version: Version, call: Call) -> dict[str, Any]:
-    """Without its place."""
+    """Return the response body for a version's schema, without the subject, the number and the id."""
     since = {"ts": version.made_ms, "deleted": version.is_deleted} if call.takes_all else {}
     return schema_body(version.schema, call) | _as_requested(state, version, call) | since
 
 
 def schema_body(schema: Schema, call: Call) -> dict[str, Any]:
-    """Clients that say so get all properties; for others, an answer has those that it had in the first versions of the API."""
+    """Return a schema as a JSON object. Only clients that accept newer properties get `guid`, and `schemaType` for Avro."""
     return ({"guid": schema.guid, "schemaType": schema.type} if call.takes_all else {}) | schema.body
 
 
 def text_of(state: State, version: Version, call: Call) -> str:
+    """Return the text of a version's schema, in the `format` of the query if it has one."""
     form = call.text("format").strip()
     return parse(state, version.subject, version.schema).shown(form) if form else version.schema.text
 
 
 def _as_requested(state: State, version: Version, call: Call) -> dict[str, Any]:
+    """Return the properties that the query parameters `format`, `referenceFormat` and `findTags` add or replace."""
     made: dict[str, Any] = {}
     if call.text("format").strip():
         made["schema"] = text_of(state, version, call)

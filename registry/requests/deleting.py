@@ -1,4 +1,4 @@
-"""Deletion in two steps: first softly, so that records with the schema can still be read, then for good (`permanent=true`)."""
+"""Deletion in two steps: soft, so that records with the schema can still be read, and then permanent (`permanent=true`)."""
 
 from ..call import Call, Decision
 from ..errors import Code, RegistryError, subject_not_found
@@ -11,6 +11,7 @@ from .settings import check_unused, check_writable
 
 
 def delete_version(state: State, call: Call) -> Decision:
+    """Soft-delete a version, or permanently delete one that is soft-deleted already."""
     subject, number = normal(call.path["subject"]), version_number(call.path["version"])
     is_permanent = call.flag("permanent")
     version = find_version(state, subject, number, with_deleted=True)
@@ -33,7 +34,11 @@ def delete_version(state: State, call: Call) -> Decision:
 
 
 def delete_subject(state: State, call: Call) -> Decision:
-    """Deleted schemas may refer to it: scripts delete all subjects in any order. Confluent's registry allowed it before 8.1.2."""
+    """Soft-delete all versions of a subject, or permanently delete them after that.
+
+    Deleted schemas may still reference the subject, because scripts delete all subjects in any order. Confluent's registry
+    allowed this before 8.1.2.
+    """
     subject, is_permanent = normal(call.path["subject"]), call.flag("permanent")
     if not state.versions(subject, with_deleted=True):
         raise subject_not_found(subject)
@@ -58,7 +63,7 @@ def delete_subject(state: State, call: Call) -> Decision:
 
 
 def delete_context(state: State, call: Call) -> Decision:
-    """Only an empty one. Its settings stay, and so does the memory of its ids."""
+    """Delete a context that has no subjects. Its settings and the memory of its ids remain."""
     context = context_of(normal(joined(call.path["context"].strip(":"), "")))
     if any(context_of(subject) == context for subject in state.subjects):
         raise RegistryError(Code.CONTEXT_NOT_EMPTY, f"The specified context '{joined(context, '')}' is not empty.")
@@ -67,6 +72,7 @@ def delete_context(state: State, call: Call) -> Decision:
 
 
 def _removal(state: State, subject: str, versions: list[Version], *, is_whole: bool) -> tuple[Record, ...]:
+    """Return the records that permanently delete these versions; with `is_whole`, also the subject's configuration and mode."""
     removal = [state.record(Key(SCHEMA, subject, version.number), None) for version in versions]
     records = [state.memory_of(removal), *removal]
     if is_whole:

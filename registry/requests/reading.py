@@ -1,4 +1,4 @@
-"""Questions about subjects, versions and ids. They change nothing."""
+"""Requests that read subjects, versions and schemas. They change nothing."""
 
 import json
 from collections import defaultdict
@@ -36,12 +36,12 @@ def get_cluster(_state: State, call: Call) -> Decision:
 
 
 def get_release(_state: State, _call: Call) -> Decision:
-    """Clients see which API they can expect."""
+    """Respond with the version of Confluent's API that clients can expect."""
     return Decision({"version": API_VERSION, "commitId": ""})
 
 
 def get_availability(_state: State, _call: Call) -> Decision:
-    """Of Karapace: whether writes are possible. They are, because the leader decides about this request, too."""
+    """Respond to Karapace's query whether writes are possible. They are, because the leader decides this request too."""
     return Decision({"master_available": True})
 
 
@@ -77,14 +77,14 @@ def get_version_text(state: State, call: Call) -> Decision:
 
 
 def get_referring(state: State, call: Call) -> Decision:
-    """The ids of the schemas that refer to this version."""
+    """Respond with the ids of the schemas that reference a version."""
     version = _named(state, call, with_deleted=True)
     referring = state.referring_to(version.subject, version.number, with_deleted=call.flag("deleted"))
     return Decision(page(sorted({one.id for one in referring}), call))
 
 
 def get_with_metadata(state: State, call: Call) -> Decision:
-    """The latest version whose metadata have all these properties."""
+    """Respond with the latest version whose metadata have all the properties in the query."""
     subject = normal(call.path["subject"])
     wanted = dict(zip(call.query.get("key", ()), call.query.get("value", ()), strict=False))
     versions = state.versions(subject, with_deleted=call.flag("deleted"))
@@ -98,7 +98,10 @@ def get_with_metadata(state: State, call: Call) -> Decision:
 
 
 def get_schemas(state: State, call: Call) -> Decision:
-    """All versions of the subjects with the prefix. With `aliases`, also of those that have an alias with it."""
+    """Respond with the versions of all subjects that match `subjectPrefix` and the other filters of the query.
+
+    With `aliases`, a subject also matches if one of its aliases has the prefix.
+    """
     prefix = call.text("subjectPrefix")
     subjects = set(_with_prefix(state, prefix))
     aliases = _aliases(state, prefix) if call.flag("aliases") else {}
@@ -118,7 +121,7 @@ def get_schemas(state: State, call: Call) -> Decision:
 
 
 def _is_chosen(state: State, subject: str, call: Call) -> bool:
-    """Whether the subject has such associations; with `lifecycle=NONE`, also whether it has none."""
+    """Return whether the subject has associations that match the query or, with `lifecycle=NONE`, has none."""
     if _associations(state, subject, call):
         return True
     every = replace(call, query={name: value for name, value in call.query.items() if name != "lifecycle"})
@@ -127,7 +130,7 @@ def _is_chosen(state: State, subject: str, call: Call) -> bool:
 
 
 def _associations(state: State, subject: str, call: Call) -> list[dict[str, Any]]:
-    """Of the subject, if the client filters by them."""
+    """Return the bodies of the subject's associations that match the query; empty if the query has no such filter."""
     kinds, lifecycles, resource = (call.query.get(name, ()) for name in ASSOCIATED)
     if not (kinds or lifecycles or resource):
         return []
@@ -142,7 +145,7 @@ def _associations(state: State, subject: str, call: Call) -> list[dict[str, Any]
 
 
 def _aliases(state: State, prefix: str) -> dict[str, list[str]]:
-    """Of each subject, those that begin with the prefix."""
+    """Return the aliases that begin with the prefix, by the subject to which they lead."""
     found = defaultdict[str, list[str]](list)
     for alias in sorted(state.configs):
         target = state.configs[alias].get("alias")
@@ -157,7 +160,7 @@ def _rule_types(version: Version) -> set[Any]:
 
 
 def version_number(text: str) -> int:
-    """-1 for the latest. Raises RegistryError."""
+    """Parse the version in a path: a positive number, or -1 for `latest`. Raises RegistryError."""
     if text.strip().lower() == "latest":
         return LATEST
     try:
@@ -171,7 +174,7 @@ def version_number(text: str) -> int:
 
 
 def find_version(state: State, subject: str, number: int, *, with_deleted: bool) -> Version:
-    """Raises RegistryError."""
+    """Return a version of a subject. Raises RegistryError if the subject or the version does not exist."""
     version = state.version(subject, number, with_deleted=with_deleted)
     if version is None:
         raise version_not_found(number) if state.versions(subject, with_deleted=with_deleted) else subject_not_found(subject)
@@ -179,13 +182,14 @@ def find_version(state: State, subject: str, number: int, *, with_deleted: bool)
 
 
 def anywhere(state: State, subject: str, find: Callable[[str], T | None]) -> T | None:
-    """What is found for the subject. If it names no context, and the default one has nothing, the others are searched."""
+    """Return the first result of `find` for the subject or, if it names no context, for its name in any other context."""
     context, name = split(subject)
     others = (joined(other, name) for other in sorted(state.contexts)) if context == DEFAULT_CONTEXT else ()
     return next((found for one in (subject, *others) if (found := find(one)) is not None), None)
 
 
 def _named(state: State, call: Call, *, with_deleted: bool = False) -> Version:
+    """Return the version that the path names, searching other contexts too. Raises RegistryError."""
     subject, number = normal(call.path["subject"]), version_number(call.path["version"])
     with_deleted = with_deleted or call.flag("deleted")
     found = anywhere(state, subject, lambda one: state.version(one, number, with_deleted=with_deleted))
@@ -193,7 +197,7 @@ def _named(state: State, call: Call, *, with_deleted: bool = False) -> Version:
 
 
 def _with_prefix(state: State, prefix: str) -> Iterable[str]:
-    """The subjects in order. A prefix without a context means the default one; `:*:` any."""
+    """Return the subjects that begin with the prefix, sorted. A prefix without a context means the default one; `:*:` any."""
     return (subject for subject in sorted(state.subjects) if _begins(subject, prefix))
 
 
@@ -205,6 +209,7 @@ def _begins(subject: str, prefix: str) -> bool:
 
 
 def page(found: Sequence[T], call: Call) -> list[T]:
+    """Return the part of a list that the query parameters `offset` and `limit` select."""
     first, limit = max(0, call.number("offset", 0)), call.number("limit", -1)
     return list(found[first:] if limit <= 0 else found[first : first + limit])
 
@@ -213,7 +218,7 @@ def page(found: Sequence[T], call: Call) -> list[T]:
 
 
 def get_by_id(state: State, call: Call) -> Decision:
-    """With a subject, the answer also names its version."""
+    """Respond with the schema that has an id. If the query names a subject, newer clients also get the version."""
     version, versions = _having_id(state, call)
     body = stored_body(state, version, call)
     if call.text("subject") and call.takes_all:
@@ -256,15 +261,17 @@ def _subjects(versions: Iterable[Version]) -> tuple[str, ...]:
 
 
 def _living(state: State, call: Call) -> list[Version]:
+    """Return the versions that have the id in the path; soft-deleted ones only with `deleted=true`."""
     _, found = _having_id(state, call)
     return [version for version in found if call.flag("deleted") or not version.is_deleted]
 
 
 def _having_id(state: State, call: Call) -> tuple[Version, list[Version]]:
-    """The version of the subject of the query, and all others with this id in its context. Raises RegistryError.
+    """Return the version with the path's id that best fits the query's subject, and all versions with this id in its context.
 
     Ids of deleted versions can be read: records with them are still there. If the subject names no context and lacks the id,
     subjects with this name in other contexts are searched, then the context of its topic, and then the default context.
+    Raises RegistryError.
     """
     try:
         number = int(call.path["id"])

@@ -1,4 +1,4 @@
-"""New versions: whether a schema is there already, whether it may follow the earlier ones, and which id it gets."""
+"""Registration of schemas: whether a schema exists already, whether it is compatible, and which id and version it gets."""
 
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
@@ -34,7 +34,9 @@ INHERITED = ("defaultMetadata", "overrideMetadata", "defaultRuleSet", "overrideR
 
 @dataclass(frozen=True, slots=True)
 class Wanted:
-    """What a client wants to register. `id` is -1 if the registry chooses it; so is `version` if it is 0 or -1.
+    """A client's request to register a schema.
+
+    The registry chooses the id if `id` is -1, and the version if `version` is 0 or -1.
 
     With the version -1, a schema is new if the latest version has another one, and its metadata get the number of the version.
     """
@@ -44,16 +46,20 @@ class Wanted:
     version: int = 0
     is_normalized: bool = False
     is_tagged: bool = False  # the request adds or removes tags
-    keeps_tags: bool = False  # of the version before
+    keeps_tags: bool = False  # copy the tags of the previous version
 
     def matches(self, found: Version) -> bool:
+        """Return whether an existing version has the id and the number that the client asked for, if it asked for any."""
         if self.version in (0, LATEST):
             return self.id in (-1, found.id)
         return (self.id, self.version) == (found.id, found.number)
 
 
 def register(state: State, call: Call) -> Decision:
-    """A schema that the subject has already gets no new version. An id and a version can be chosen in mode IMPORT only."""
+    """Register the schema in the request's body under the subject in its path.
+
+    A schema that the subject has already gets no new version. An id and a version can be chosen in mode IMPORT only.
+    """
     subject, body = checked(call.path["subject"]), call.object()
     if not split(subject)[1]:
         raise RegistryError(Code.INVALID_SUBJECT, f"The specified subject '{subject}' is not a valid.")
@@ -62,6 +68,10 @@ def register(state: State, call: Call) -> Decision:
 
 
 def register_schema(state: State, subject: str, wanted: Wanted, call: Call) -> Decision:
+    """Decide a registration: respond with the existing version of the schema, or check it and log a new version.
+
+    Raises RegistryError.
+    """
     config = config_of(state, subject)
     if not (wanted.is_tagged or wanted.keeps_tags or any(config.get(name) for name in INHERITED)):
         given = _canonical(state, subject, wanted.schema, config, wanted)
@@ -96,7 +106,7 @@ def register_schema(state: State, subject: str, wanted: Wanted, call: Call) -> D
 
 
 def find_schema(state: State, call: Call) -> Decision:
-    """Which version of the subject has this schema."""
+    """Respond with the version of the subject that has the schema in the request's body."""
     subject, body = normal(call.path["subject"]), call.object()
     wanted, with_deleted = requested(state, subject, body, call), call.flag("deleted")
 
@@ -126,7 +136,7 @@ def find_schema(state: State, call: Call) -> Decision:
 
 
 def check_version(state: State, call: Call) -> Decision:
-    """Whether the schema is compatible with one version."""
+    """Respond whether the schema in the request's body is compatible with one version of the subject."""
     subject, number = normal(call.path["subject"]), version_number(call.path["version"])
     version = state.version(subject, number)
     if version is None and number != LATEST:
@@ -135,12 +145,13 @@ def check_version(state: State, call: Call) -> Decision:
 
 
 def check_versions(state: State, call: Call) -> Decision:
-    """Whether the schema may follow the present versions."""
+    """Respond whether the schema in the request's body is compatible with the subject's versions, at its level."""
     subject = normal(call.path["subject"])
     return _checked(state, call, subject, state.versions(subject))
 
 
 def _checked(state: State, call: Call, subject: str, earlier: list[Version]) -> Decision:
+    """Respond whether the request's schema is compatible with the `earlier` versions; with `verbose`, also why not."""
     config = config_of(state, subject)
     try:
         wanted = requested(state, subject, call.object(), call)
@@ -159,7 +170,7 @@ def _checked(state: State, call: Call, subject: str, earlier: list[Version]) -> 
 
 
 def requested(state: State, subject: str, body: dict[str, Any], call: Call) -> Wanted:
-    """Raises RegistryError."""
+    """Parse the body of a request to register or look up a schema, and apply its changes of tags. Raises RegistryError."""
     try:
         schema = read_schema(body)
         added, removed = (requested_tags(body.get(name)) for name in ("schemaTagsToAdd", "schemaTagsToRemove"))
@@ -182,7 +193,7 @@ def requested(state: State, subject: str, body: dict[str, Any], call: Call) -> W
 
 
 def tagged(state: State, subject: str, schema: Schema, added: Mapping[Any, Any], removed: Mapping[Any, Any]) -> Schema:
-    """Raises RegistryError if the schema lacks a place that gets a tag."""
+    """Return the schema with tags added and removed. Raises RegistryError for a path that the schema lacks."""
     try:
         return replace(schema, text=parse(state, subject, schema).tagged(added, removed))
     except ValueError as error:
@@ -190,7 +201,7 @@ def tagged(state: State, subject: str, schema: Schema, added: Mapping[Any, Any],
 
 
 def _exact(state: State, subject: str, reference: Reference) -> Reference:
-    """With the version's number instead of `latest`."""
+    """Return the reference with the number of the latest version in place of -1."""
     if reference.version != LATEST:
         return reference
     latest = state.version(beside(subject, reference.subject), LATEST)
@@ -209,7 +220,10 @@ def _number(body: dict[str, Any], name: str, default: int) -> int:
 def _canonical(
     state: State, subject: str, schema: Schema, config: Mapping[str, Any], wanted: Wanted, *, is_new: bool = False
 ) -> Schema | None:
-    """With its canonical text; None without a text. Schemas that are copied from another registry stay as they are."""
+    """Return the schema with its canonical or normalized text; None if it has no text.
+
+    Schemas that are copied from another registry are not normalized.
+    """
     if not schema.text.strip():
         return None
     is_checked = is_new and config.get("validateNewSchemas") is not False
@@ -221,7 +235,10 @@ def _canonical(
 
 
 def _completed(state: State, subject: str, wanted: Wanted, config: Mapping[str, Any], number: int) -> Schema:
-    """With what it gets from the latest version. Without a text, it is the latest schema with other metadata."""
+    """Return the requested schema with the metadata, rules and tags that it inherits.
+
+    A request without a text means the latest schema with other metadata.
+    """
     latest, schema = state.version(subject, LATEST), wanted.schema
     if not schema.text.strip():
         if latest is None:
@@ -238,7 +255,11 @@ def _completed(state: State, subject: str, wanted: Wanted, config: Mapping[str, 
 
 
 def find(state: State, subject: str, schema: Schema, *, with_deleted: bool = False, latest_only: bool = False) -> Version | None:
-    """The latest version with this schema. It may be written in another way, or use references for what is now written out."""
+    """Return the subject's latest version that has this schema, or None.
+
+    If no version is equal, one with the same meaning counts: it may be written differently, or reference types that the schema
+    defines itself.
+    """
     versions = state.versions(subject, with_deleted=with_deleted)[::-1]
     if latest_only:
         versions = versions[:1]
@@ -249,7 +270,10 @@ def find(state: State, subject: str, schema: Schema, *, with_deleted: bool = Fal
 def _find_inexact(
     state: State, subject: str, sent: Schema, canonical: Schema, wanted: Wanted, *, with_deleted: bool = False
 ) -> Version | None:
-    """A version that was made of the same text, and lacks something of it: see `Version.is_exact`. Its client keeps its id."""
+    """Return a version that was registered from the same text but stored with losses: see `Version.is_exact`.
+
+    Its client thereby keeps its id.
+    """
     versions = [one for one in state.versions(subject, with_deleted=with_deleted)[::-1] if not one.is_exact]
     texts = parse(state, subject, sent).former_texts() if versions and not wanted.is_tagged else []
     for text in texts if wanted.is_normalized else texts[:1]:
@@ -260,7 +284,7 @@ def _find_inexact(
 
 
 def find_wanted(state: State, subject: str, wanted: Wanted) -> Version | None:
-    """The version that a registration would find."""
+    """Return the existing version that a registration of this schema would respond with, or None."""
     config = config_of(state, subject)
     given, latest = _canonical(state, subject, wanted.schema, config, wanted), state.version(subject, LATEST)
     if given is None or latest is None:
@@ -269,6 +293,7 @@ def find_wanted(state: State, subject: str, wanted: Wanted) -> Version | None:
 
 
 def _alike(state: State, subject: str, schema: Schema, versions: list[Version]) -> Iterator[Version]:
+    """Yield the versions whose schemas have the same meaning, metadata and rules as this one."""
     meaning = parse(state, subject, schema).meaning
     for version in versions:
         other = version.schema
@@ -279,7 +304,10 @@ def _alike(state: State, subject: str, schema: Schema, versions: list[Version]) 
 
 
 def _meaning(state: State, version: Version) -> str | None:
-    """None if it cannot be parsed: a schema that a deleted version needs can be deleted for good."""
+    """Return the `meaning` of a version's schema; None if it cannot be parsed.
+
+    A schema that a soft-deleted version references may have been permanently deleted.
+    """
     try:
         return parse(state, version.subject, version.schema).meaning
     except RegistryError:
@@ -287,7 +315,7 @@ def _meaning(state: State, version: Version) -> str | None:
 
 
 def _has_metadata(schema: Schema, version: Version) -> bool:
-    """Whether metadata and rules are the same. One of both may lack the number of the version."""
+    """Return whether the schema has the same metadata and rules as the version. Either may lack the version number."""
     other = version.schema
     number, others = property_of(schema.metadata, VERSION), property_of(other.metadata, VERSION)
     if number is not None and others is None and number != str(version.number):
@@ -300,6 +328,7 @@ def _has_metadata(schema: Schema, version: Version) -> bool:
 
 
 def _check_mode(state: State, subject: str, *, has_id: bool) -> None:
+    """Raise RegistryError unless the subject's mode allows a registration with, or without, a chosen id."""
     check_writable(state, subject)
     place = f"Subject {subject} in context {context_of(subject)}"
     if has_id and not is_copying(state, subject):
@@ -309,7 +338,7 @@ def _check_mode(state: State, subject: str, *, has_id: bool) -> None:
 
 
 def check_compatible(state: State, subject: str, schema: Schema) -> None:
-    """Raises RegistryError."""
+    """Raise RegistryError if the schema is incompatible with the subject's versions, at the configured level."""
     reasons = reasons_against(state, subject, schema, state.versions(subject), config_of(state, subject))
     if reasons:
         message = f'Schema being registered is incompatible with an earlier schema for subject "{subject}", details: '
@@ -317,6 +346,7 @@ def check_compatible(state: State, subject: str, schema: Schema) -> None:
 
 
 def _next_version(state: State, subject: str, schema: Schema, wanted: Wanted, number: int) -> Version:
+    """Build the new version, with the id that the client chose, or that the schema has or had, or else a new one."""
     context = context_of(subject)
     schema = _as_stored(state, context, schema, wanted.id)
     if wanted.id >= 0 and any(one.schema != schema for one in state.having_id(context, wanted.id)):
@@ -331,7 +361,7 @@ def _next_version(state: State, subject: str, schema: Schema, wanted: Wanted, nu
 
 
 def _as_stored(state: State, context: str, schema: Schema, wanted_id: int) -> Schema:
-    """With its rules written as in a schema that has an id already."""
+    """Return a stored schema that differs from this one only in how its rules are written, or else this one."""
     if not schema.rule_set or (wanted_id < 0 and (context, schema) in state.ids):
         return schema
     alike = {
@@ -343,7 +373,10 @@ def _as_stored(state: State, context: str, schema: Schema, wanted_id: int) -> Sc
 
 
 def _records(state: State, version: Version) -> tuple[Record, ...]:
-    """A deleted version with the same schema goes: the new one takes its place."""
+    """Return the records that store a new version, and its context if that is new.
+
+    Earlier soft-deleted versions with the same id are removed, unless they are referenced.
+    """
     subject, context = version.subject, context_of(version.subject)
     records = []
     if context != DEFAULT_CONTEXT and context not in state.contexts:
@@ -356,6 +389,7 @@ def _records(state: State, version: Version) -> tuple[Record, ...]:
 
 
 def _registered(state: State, version: Version, call: Call, records: tuple[Record, ...] = ()) -> Decision:
+    """Build the response to a registration, together with the records to log."""
     if not call.takes_all:
         return Decision({"id": version.id}, records)
     if version.schema.type == PROTOBUF and not {";", "{"} & set(str(call.object().get("schema") or ";")):

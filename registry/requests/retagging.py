@@ -16,6 +16,7 @@ from .registering import Wanted, register_schema, tagged
 
 
 def change_tags(state: State, call: Call) -> Decision:
+    """Register a new version that is an existing one with other tags, metadata or rules."""
     subject, body = checked(call.path["subject"]), call.object()
     old = find_version(state, subject, version_number(call.path["version"]), with_deleted=False)
     try:
@@ -32,7 +33,7 @@ def change_tags(state: State, call: Call) -> Decision:
 
 
 def _rules(state: State, subject: str, body: dict[str, Any], number: int) -> str:
-    """Those of the request, or those of the version before, with some merged and some removed."""
+    """Return the new version's rule set: the request's `ruleSet`, or the previous version's with rules merged and removed."""
     given, removed = rule_set_text(body.get("ruleSet")), body.get("rulesToRemove")
     if body.get("rulesToMerge") is None and removed is None:
         return checked_rules(given)

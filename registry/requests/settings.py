@@ -29,7 +29,7 @@ V = TypeVar("V")
 
 
 def config_of(state: State, subject: str) -> Mapping[str, Any]:
-    """What applies to the subject."""
+    """Return the effective configuration of a subject, including what it inherits and the defaults."""
     own = state.configs.get(subject)
     if own is None or not subject:
         return DEFAULT_CONFIG | dict(_outer(state.configs, subject) or {})
@@ -38,30 +38,30 @@ def config_of(state: State, subject: str) -> Mapping[str, Any]:
 
 
 def mode_of(state: State, subject: str) -> str:
-    """What applies to the subject."""
+    """Return the effective mode of a subject, such as READWRITE: its own, or the one that it inherits."""
     if state.modes.get("") == READONLY_OVERRIDE:
         return READONLY_OVERRIDE
     return state.modes.get(subject) or _outer(state.modes, subject) or READWRITE
 
 
 def _outer(held: Mapping[str, V], subject: str) -> V | None:
-    """The settings of the subject's context, or of all contexts."""
+    """Return the setting of the subject's context, or else that of the global context; None if neither has one."""
     return next((held[scope] for scope in (joined(context_of(subject), ""), EVERYWHERE) if scope in held), None)
 
 
 def is_copying(state: State, subject: str) -> bool:
-    """Schemas come from another registry, with their ids. They are stored as they are."""
+    """Return whether the subject is in mode IMPORT or FORWARD, in which schemas come from another registry with their ids."""
     return mode_of(state, subject) in (IMPORT, FORWARD)
 
 
 def check_writable(state: State, subject: str) -> None:
-    """Raises RegistryError."""
+    """Raise RegistryError if the subject is in a read-only mode."""
     if mode_of(state, subject) in (READONLY, READONLY_OVERRIDE):
         raise not_permitted(f"Subject {subject} in context {split(subject)[0]} is in read-only mode")
 
 
 def check_unused(state: State, version: Version, *, with_deleted: bool) -> None:
-    """Whether no other schema refers to the version. Raises RegistryError."""
+    """Raise RegistryError if another schema references the version."""
     if state.referring_to(version.subject, version.number, with_deleted=with_deleted):
         key = f"{{magic=1,keytype=SCHEMA,subject={version.subject},version={version.number}}}"
         raise RegistryError(Code.REFERENCE_EXISTS, f"One or more references exist to the schema {key}.")
@@ -71,7 +71,7 @@ def check_unused(state: State, version: Version, *, with_deleted: bool) -> None:
 
 
 def _scope(call: Call) -> str:
-    """The subject or the context that the request names; empty for the general settings."""
+    """Return the subject or the context that the request names; empty for the general settings."""
     return normal(call.path.get("subject", ""))
 
 
@@ -86,7 +86,7 @@ def get_config(state: State, call: Call) -> Decision:
 
 
 def put_config(state: State, call: Call) -> Decision:
-    """Settings that the request does not name stay; null removes one."""
+    """Update the configuration of a subject or context. Settings that the request does not name stay; null removes one."""
     scope, body = checked(_scope(call), of_settings=True), call.object()
     changed = {name: body[name] for name in SETTINGS if name in body}
     if "compatibility" in body or "compatibilityLevel" in body:
@@ -101,7 +101,7 @@ def put_config(state: State, call: Call) -> Decision:
 
 
 def _check_settings(settings: dict[str, Any]) -> None:
-    """Also writes levels and policies in capitals. Raises RegistryError."""
+    """Validate settings, and convert the level and the policy to upper case in place. Raises RegistryError."""
     level, policy = settings.get("compatibilityLevel"), settings.get("compatibilityPolicy")
     if level is not None:
         if not isinstance(level, str) or level.upper() not in Level.__members__:
@@ -144,7 +144,10 @@ def get_mode(state: State, call: Call) -> Decision:
 
 
 def put_mode(state: State, call: Call) -> Decision:
-    """IMPORT needs an empty subject, unless forced: ids and versions come from elsewhere. Null removes the mode."""
+    """Set the mode of a subject or context; null removes it.
+
+    Unless it is forced, IMPORT needs an empty subject, because ids and versions will come from another registry.
+    """
     scope, body = checked(_scope(call), of_settings=True), call.object()
     mode = body.get("mode")
     if mode is None and "mode" in body:
@@ -163,7 +166,7 @@ def put_mode(state: State, call: Call) -> Decision:
 
 
 def _cleared(state: State, scope: str) -> tuple[Record, ...]:
-    """Delete for good what is deleted already. Raises RegistryError if there is more."""
+    """Return the records that permanently delete the scope's soft-deleted versions. Raises RegistryError if it has others."""
     subjects = [scope] if split(scope)[1] else _within(sorted(state.subjects), scope)
     versions = [version for subject in subjects for version in state.versions(subject, with_deleted=True)]
     if any(not version.is_deleted for version in versions):
@@ -178,7 +181,7 @@ def _cleared(state: State, scope: str) -> tuple[Record, ...]:
 
 
 def delete_mode(state: State, call: Call) -> Decision:
-    """With `recursive`, also the modes of all subjects of the context."""
+    """Remove the mode of a subject or context; with `recursive`, also the modes of all subjects in the context."""
     scope, is_recursive = _scope(call), call.flag("recursive")
     if scope not in state.modes and scope not in ("", EVERYWHERE) and not is_recursive:
         raise subject_not_found(scope)
@@ -194,7 +197,7 @@ def _without_mode(state: State, scope: str) -> tuple[Record, ...]:
 
 
 def _within(subjects: list[str], scope: str) -> list[str]:
-    """Those of the context."""
+    """Return the subjects that are in the context of `scope`; all of them for the global context."""
     context = context_of(scope)
     return [subject for subject in subjects if context in (GLOBAL_CONTEXT, context_of(subject))]
 
@@ -205,7 +208,7 @@ OWN_SETTINGS = ("/config", "/mode")  # these are about the alias itself
 
 
 def resolved(state: State, path: str, call: Call) -> Call:
-    """The same request about the subject to which an alias leads."""
+    """Return the call with an alias replaced by the subject to which it leads. Requests about settings are unchanged."""
     if path.startswith(OWN_SETTINGS) or not any("alias" in config for config in state.configs.values()):
         return call
     if subject := call.path.get("subject"):
@@ -216,6 +219,6 @@ def resolved(state: State, path: str, call: Call) -> Call:
 
 
 def target(state: State, subject: str) -> str:
-    """The subject itself if it is no alias. An alias of an alias leads to the latter."""
+    """Return the subject to which an alias leads, or the subject itself if it is no alias. Only one step is followed."""
     alias = state.configs.get(normal(subject), {}).get("alias")
     return beside(normal(subject), alias) if alias else subject

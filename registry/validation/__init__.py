@@ -1,4 +1,4 @@
-"""Whether the records that a producer sends have schemas of their topic, and fit them.
+"""Schema validation of produced records: whether they name a schema of their topic, and fit it.
 
     batch -> Examination.run -> framing (which schema?) -> Facts (is it one of the topic?) -> Parsed.mismatch (do the data fit?)
 

@@ -1,4 +1,4 @@
-"""Which records of a batch do not have a schema of their topic, or do not fit it."""
+"""The search for the records of a batch that do not name a schema of their topic, or do not fit it."""
 
 from collections.abc import Container, Iterable, Mapping
 
@@ -24,7 +24,10 @@ Parts = tuple[bytes | None, bytes | None, Mapping[str, bytes | None]]
 
 
 class Examination:
-    """Of one batch. If `question` is not empty after a run, `learn` the answer and run it again; else `errors` is complete."""
+    """The schema validation of one batch.
+
+    If `question` is not empty after `run`, pass the registry's answer to `learn`, and run again. Otherwise `errors` is complete.
+    """
 
     def __init__(
         self,
@@ -37,25 +40,32 @@ class Examination:
         decompressed_bytes_max: int,
         exempt: Container[int] = (),
     ) -> None:
-        """`known` can change meanwhile. A longer key or value than `part_bytes_max` is not decoded, but refused.
+        """Prepare the validation.
+
+        `known` is the node's cache of facts, which can change meanwhile. A key or value longer than `part_bytes_max` is refused
+        without being decoded.
 
         `exempt` has the indexes of the records that need no schema.
         """
         self._batch, self._header, self._exempt = batch, header, exempt
         self._bytes_max, self._part_bytes_max = decompressed_bytes_max, part_bytes_max
         self._rules, self._known = rules, known
-        self._learned = Facts()  # in particular what does not exist: only this batch may rely on that
+        self._learned = Facts()  # fetched for this batch. Only this batch may rely on what they say does not exist
         self.question = Question()
         self.errors: list[RecordError] = []
         self.index = 0  # of the present record
 
     def learn(self, facts: Facts) -> None:
+        """Add the facts from the registry's answer to `question`, for the next run."""
         self._learned.schemas.update(facts.schemas)
         self._learned.subjects.update(facts.subjects)
 
     def run(self, effort: Effort, *, may_parse: bool) -> None:
-        """Raises BatchError for records that cannot be read, and TooMuchWork: also if a schema would have to be parsed and
-        `may_parse` is False."""
+        """Validate the records, and set `errors` and `question`.
+
+        Raises BatchError for records that cannot be read. Raises TooMuchWork if the effort is used up, or if a schema must be
+        parsed and `may_parse` is False.
+        """
         self.question, self.errors = Question(), []
         key, value = (
             None if rules is None else _Part(rules, self, effort, may_parse) for rules in (self._rules.key, self._rules.value)
@@ -76,7 +86,7 @@ class Examination:
                 break
 
     def _records(self, effort: Effort) -> Iterable[Parts]:
-        """Their headers are only read if some name a schema."""
+        """Return the key, value and headers of each record. Headers are parsed only if some of them may name a schema."""
         header = self._header
         payload = memoryview(self._batch)[HEADER_SIZE : header.size]
         data = bytes(decompress(header.compression, payload, bytes_max=self._bytes_max))
@@ -90,49 +100,50 @@ class Examination:
         nothing: dict[str, bytes | None] = {}
         return ((key, value, nothing) for key, value in pairs)
 
-    # --- for its parts. What was learned before the batch came can be out of date: no record is refused because of it
+    # --- for `_Part`. Facts that were cached before the batch arrived can be stale, so they never cause a record to be refused
 
     def fact(self, name: str) -> Fact | None:
-        """None if there is no such schema, or if this is unknown. Raises KeyError for the latter."""
+        """Return the schema with this id or GUID; None if it is not registered. Raises KeyError if that is not known yet."""
         learned = self._learned.schemas
         return learned[name] if name in learned else self._known.schemas[name]
 
     def has_schemas(self, subject: str) -> bool:
-        """False also if this is unknown: then it becomes a question."""
+        """Return whether the subject has schemas. If that is not known yet, add the subject to `question` and return False."""
         found = self._learned.subjects.get(subject, self._known.subjects.get(subject))
         if found is None:
             self.question.subjects[subject] = None
         return bool(found)
 
     def confirms(self, name: str, fact: Fact) -> bool:
-        """Whether the subjects of the schema are up to date. If not, they become a question."""
+        """Return whether the schema's subjects were fetched for this batch. If not, add the schema to `question`."""
         if name not in self._learned.schemas:
             self.question.schemas[name] = fact.guid
         return name in self._learned.schemas
 
     def confirms_schemas(self, subject: str) -> bool:
-        """The same for whether the subject has schemas."""
+        """Return whether the subject was looked up for this batch. If not, add it to `question`."""
         if subject not in self._learned.subjects:
             self.question.subjects[subject] = None
         return subject in self._learned.subjects
 
     def check_size(self, data: bytes) -> str | None:
+        """Return the reason for refusing a key or value that is too large to be decoded; otherwise None."""
         if len(data) <= self._part_bytes_max:
             return None
         return f"has {len(data)} bytes; at most {self._part_bytes_max} can be checked (max.message.bytes)"
 
 
 class _Part:
-    """The keys, or the values, during one run."""
+    """The validator of the keys, or of the values, during one run."""
 
     def __init__(self, rules: PartRules, examination: Examination, effort: Effort, may_parse: bool) -> None:
         self._rules, self._examination = rules, examination
         self._effort, self._may_parse = effort, may_parse
-        self._accepted: dict[bytes, Fact] = {}  # by what precedes the data, if that says all
+        self._accepted: dict[bytes, Fact] = {}  # by the first five bytes, if these alone show that the schema is allowed
         self._header = HEADERS[rules.part]
 
     def objection(self, data: bytes, headers: Mapping[str, bytes | None]) -> str | None:
-        """Why a record cannot be taken; None also as long as that is not known."""
+        """Return why a key or value is refused; None if it is valid, or if facts are still missing."""
         named_by = headers.get(self._header)
         fact = self._accepted.get(data[:ID_END]) if named_by is None else None
         if fact is not None:
@@ -146,6 +157,7 @@ class _Part:
         return f"The {self._rules.part} {found}."
 
     def _judged(self, data: bytes, named_by: bytes | None) -> str | None:
+        """Look up the schema that the data or the header `named_by` names, and return why the data are refused, or None."""
         frame = data if named_by is None else named_by
         try:
             reference, position = read_reference(frame)
@@ -173,6 +185,7 @@ class _Part:
         return self._mismatch(fact, data, position if named_by is None else 0, indexes) if self._rules.decodes else None
 
     def _subjects_by_record(self, fact: Fact, indexes: tuple[int, ...]) -> list[str]:
+        """Return the subjects that the schema can belong to if subjects are named after the record type."""
         self._check_parsed(fact)
         try:
             return [self._rules.prefix + name for name in fact.parse().record_names(indexes)]
@@ -180,6 +193,7 @@ class _Part:
             return []
 
     def _mismatch(self, fact: Fact, data: bytes, position: int, indexes: tuple[int, ...]) -> str | None:
+        """Decode the data from `position`, and return why they do not fit the schema, or None."""
         if self._examination.question:
             return None  # the batch is examined again
         if (found := self._examination.check_size(data)) is not None:
@@ -192,6 +206,6 @@ class _Part:
         return None if found is None else f"does not fit its schema: {found}"
 
     def _check_parsed(self, fact: Fact) -> None:
-        """Parsing a schema can take seconds."""
+        """Raise TooMuchWork if the schema still has to be parsed and this run may not do that: parsing can take seconds."""
         if fact.parsed is None and not self._may_parse:
             raise TooMuchWork

@@ -32,7 +32,7 @@ TEXT_MAX = 2 << 20
 
 @dataclass(slots=True, eq=False)
 class Fact:
-    """A registered schema, and the subjects that have it: those from which it was not deleted, and their aliases."""
+    """A registered schema, with the subjects that have it in a version that is not deleted, and their aliases."""
 
     guid: str
     type: str
@@ -43,11 +43,11 @@ class Fact:
 
     @property
     def size(self) -> int:
-        """In characters."""
+        """The number of characters in the schema's text and in the texts that it references."""
         return len(self.text) + sum(len(text) for _, text in self.referenced)
 
     def parse(self) -> Parsed:
-        """Raises RegistryError. The first time can take seconds, for the largest schemas."""
+        """Parse the schema once, and return it. The first call can take seconds for the largest schemas. Raises RegistryError."""
         if self.parsed is None:
             self.parsed = parsed(self.type, self.text, self.referenced)
         return self.parsed
@@ -55,7 +55,10 @@ class Fact:
 
 @dataclass(slots=True)
 class Facts:
-    """`schemas` is by id and by GUID; None says that there is no such schema. `subjects` says which of them have schemas."""
+    """What a node knows about schemas and subjects.
+
+    `schemas` is by id and by GUID; None means that there is no such schema. `subjects` says whether each subject has schemas.
+    """
 
     schemas: dict[str, Fact | None] = field(default_factory=dict)
     subjects: dict[str, bool] = field(default_factory=dict)
@@ -63,6 +66,8 @@ class Facts:
 
 @dataclass(slots=True)
 class Question:
+    """The schemas and subjects to look up in the registry. Each schema has the GUID that the node knows already, if any."""
+
     schemas: dict[str, str] = field(default_factory=dict)
     subjects: dict[str, None] = field(default_factory=dict)
 
@@ -78,7 +83,7 @@ class Question:
 
 
 def answer_question(state: State, body: bytes) -> dict[str, Any]:
-    """For the leader of `_schemas`."""
+    """Look up the schemas and subjects of an encoded `Question`, and return the answer. Runs on the leader of `_schemas`."""
     question = json.loads(body)
     schemas: dict[str, Any] = {}
     left = TEXT_MAX
@@ -102,7 +107,7 @@ def answer_question(state: State, body: bytes) -> dict[str, Any]:
 
 
 def read_answer(body: bytes, known: Mapping[str, Fact | None]) -> Facts:
-    """`known` has the texts that the answer leaves out."""
+    """Decode the registry's answer to a `Question`. `known` supplies the texts that the answer leaves out."""
     answer = json.loads(body)
     facts = Facts(subjects=answer["subjects"])
     for name, entry in answer["schemas"].items():
@@ -119,7 +124,7 @@ def read_answer(body: bytes, known: Mapping[str, Fact | None]) -> Facts:
 
 
 def _found(state: State, name: str) -> tuple[Version | None, list[str]]:
-    """A version with this id or GUID in its context, and the subjects that have it."""
+    """Return a version whose schema has this id or GUID, or None, and the subjects in which the schema is not deleted."""
     context, name = split(name)
     if name.isdecimal():
         ids: Iterable[int] = (int(name),)
@@ -131,7 +136,10 @@ def _found(state: State, name: str) -> tuple[Version | None, list[str]]:
 
 
 def _texts(state: State, version: Version) -> dict[str, Any]:
-    """If the schemas to which it refers cannot be found any more, the text cannot be parsed by the one who gets it."""
+    """Return the type, the text and the referenced texts of a version, for an answer.
+
+    If a referenced schema no longer exists, all are left out, and the receiver may be unable to parse the text.
+    """
     try:
         referenced = list(named_texts(state, version.subject, version.schema).items())
     except RegistryError:

@@ -20,7 +20,7 @@ class NotFramed(ValueError):
 
 
 def read_reference(data: bytes) -> tuple[str, int]:
-    """The id, or the GUID, of the schema, and the position behind it. Raises NotFramed."""
+    """Read the id or the GUID of the schema, and return it as text with the position after it. Raises NotFramed."""
     if len(data) >= ID_END and data[0] == BY_ID:
         return str(int.from_bytes(data[1:ID_END], "big")), ID_END
     if len(data) >= GUID_END and data[0] == BY_GUID:
@@ -29,7 +29,7 @@ def read_reference(data: bytes) -> tuple[str, int]:
 
 
 def read_indexes(data: bytes, position: int) -> tuple[tuple[int, ...], int]:
-    """The indexes of a Protobuf message, and the position behind them. Raises NotFramed."""
+    """Read the indexes of a Protobuf message, and return them with the position after them. Raises NotFramed."""
     try:
         count, position = _number(data, position)
         if count == 0:
@@ -46,7 +46,7 @@ def read_indexes(data: bytes, position: int) -> tuple[tuple[int, ...], int]:
 
 
 def _number(data: bytes, position: int) -> tuple[int, int]:
-    """A zigzag varint. Raises IndexError if it has more than 5 bytes, too."""
+    """Read a zigzag varint, and return it with the next position. Raises IndexError if it is truncated or over 5 bytes."""
     value = 0
     for shift in range(0, 35, 7):
         byte = data[position]

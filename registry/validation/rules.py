@@ -12,7 +12,10 @@ KEY, VALUE = "key", "value"
 
 
 class PartRules(Value, frozen=True):
-    """Of the keys, or of the values. `subject` is empty if it depends on the name of the record: then `prefix` precedes that."""
+    """The validation rules for a topic's keys, or for its values.
+
+    `subject` is empty if it depends on the name of the record type: the subject is then `prefix` followed by that name.
+    """
 
     part: str
     context: str  # `subject` and `prefix` include it
@@ -23,11 +26,14 @@ class PartRules(Value, frozen=True):
 
 
 class Rules(Value, frozen=True):
+    """The validation rules of a topic; None for a part that is not validated."""
+
     key: PartRules | None
     value: PartRules | None
 
 
 def rules_of(topic: str, config: TopicConfig) -> Rules:
+    """Derive the rules of schema validation from a topic's settings."""
     return _rules(
         topic,
         config.confluent_schema_validation_context_name,
@@ -43,7 +49,10 @@ def rules_of(topic: str, config: TopicConfig) -> Rules:
 def _rules(
     topic: str, context_name: str, mode: str, by_key: bool, by_value: bool, key_strategy: str, value_strategy: str
 ) -> Rules:
-    """Keys are often plain texts. They need a schema if a setting says so, or if the topic has schemas for keys."""
+    """Build the rules from the values of the settings.
+
+    Keys are often plain text, so they need a schema only if a setting says so, or if the topic has schemas for keys.
+    """
     is_on = mode != "none"
     context = context_named(context_name)
 
