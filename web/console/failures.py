@@ -31,7 +31,10 @@ FIELDS_SHOWN = 3
 
 @dataclass(frozen=True, slots=True)
 class Problem:
-    """`message` is a sentence for a person. After "unavailable", a change may have taken effect."""
+    """The kind and description of an error.
+
+    `message` is a sentence for a person. After "unavailable", a change may have taken effect.
+    """
 
     kind: Kind
     message: str
@@ -46,7 +49,7 @@ class Failure:
 
 
 class Rejected(HttpError):
-    """An error with its body."""
+    """An HTTP error with the JSON body that the console's API sends for it."""
 
     def __init__(self, status: int, kind: Kind, message: str, details: Sequence[str] = ()) -> None:
         super().__init__(status, message)
@@ -59,7 +62,10 @@ async def response_to(_request: Request, error: Exception) -> Response:
 
 
 def rejection(error: Exception) -> Rejected:
-    """No message repeats a request's value, which may be a password."""
+    """Convert any exception to the `Rejected` that the client gets.
+
+    No message repeats a request's value: it may be a password.
+    """
     match error:
         case Rejected():
             return error
@@ -94,5 +100,5 @@ def _status(error: AdminError) -> int:
 
 
 def _text(message: str) -> str:
-    """A name in the message may have half of a surrogate pair."""
+    """Escape unpaired surrogates, which a name in the message may have."""
     return message.encode(errors="backslashreplace").decode()

@@ -26,6 +26,8 @@ HEADERS = {
 
 
 class ConsoleGuard(Guard):
+    """Middleware that adds the browser security headers, and limits the size of request bodies."""
+
     program = "console"
 
     def __init__(self, app: ASGIApp, host_names: Iterable[str], viewers: Viewers) -> None:

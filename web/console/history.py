@@ -26,7 +26,7 @@ TIMED_S = 600.0  # after the last request for such a lag
 
 @dataclass(frozen=True, slots=True)
 class Point:
-    """`value` is None where nothing was measured."""
+    """One point of a time series. `value` is null where nothing was measured."""
 
     time_ms: int
     value: float | None
@@ -34,8 +34,10 @@ class Point:
 
 @dataclass(frozen=True, slots=True)
 class _Sample:
+    """All values that were measured at one time."""
+
     time_ms: int
-    indexes: Mapping[Hashable, int]  # shared with the sample before, if the cluster has the same things
+    indexes: Mapping[Hashable, int]  # position in `values`, by key; shared with the previous sample if the keys are equal
     values: "array[float]"
 
     def point(self, key: Hashable) -> Point:
@@ -44,7 +46,10 @@ class _Sample:
 
 
 class History:
-    """Owned by a viewer. Its thread runs from the first `watch` until `close`, or until an hour after the last `watch`."""
+    """Samples the cluster's rates and lags for one viewer, and keeps the last hour.
+
+    Its thread runs from the first `watch` until `close`, or until an hour after the last `watch`.
+    """
 
     def __init__(self, admin: Admin) -> None:
         self._admin = admin
@@ -52,14 +57,14 @@ class History:
         self._samples: deque[_Sample] = deque()
         self._last: Snapshot | None = None
         self._rates: Mapping[str, Mapping[int, float]] = {}  # by topic and partition
-        self._timed: dict[str, deque[Point]] = {}  # by group; the one that was requested last is last
+        self._timed: dict[str, deque[Point]] = {}  # lag in seconds, by group; the least recently requested first
         self._watched_s = self._timed_s = self._timing_ends_s = 0.0
         self._is_running = False
         self._is_closed = False
         self._woken = threading.Event()
 
     def watch(self) -> None:
-        """A page is open."""
+        """Note that a page is open: start the sampling thread if needed, and sample at the faster pace."""
         with self._lock:
             if time.monotonic() - self._watched_s > WATCHED_S:
                 self._woken.set()
@@ -73,26 +78,29 @@ class History:
         self._woken.set()
 
     def topic_rates(self) -> dict[str, float]:
-        """Records per second, now."""
+        """Return the current records per second of each topic."""
         return {topic: sum(rates.values()) for topic, rates in self._rates.items()}
 
     def partition_rates(self, topic: str) -> Mapping[int, float]:
         return self._rates.get(topic, {})
 
     def of_node(self, node: int) -> list[Point]:
-        """Records per second, in the partitions that it leads."""
+        """Return the records per second over time in the partitions that the node leads."""
         return self._points(("node", node))
 
     def of_topic(self, name: str) -> list[Point]:
-        """Records per second."""
+        """Return the topic's records per second over time."""
         return self._points(("topic", name))
 
     def of_group(self, name: str) -> list[Point]:
-        """The lag in records."""
+        """Return the group's lag in records over time."""
         return self._points(("group", name))
 
     def seconds_of_group(self, name: str) -> list[Point]:
-        """The age of the oldest unread record. It is sampled for the groups for which it was requested last."""
+        """Return the age of the group's oldest unread record over time, and start or continue sampling it.
+
+        Only the TIMED_GROUPS_MAX most recently requested groups are sampled.
+        """
         with self._lock:
             self._timing_ends_s = time.monotonic() + TIMED_S
             points = self._timed[name] = self._timed.pop(name, deque(maxlen=int(KEPT_S / TIMED_PAUSE_S)))
@@ -118,7 +126,10 @@ class History:
             self._last, self._rates, self._is_running = None, {}, False
 
     def _measure(self) -> dict[Hashable, float]:
-        """Nothing if the cluster does not respond: the charts have a gap then."""
+        """Take a snapshot, and return its rates and lags by key.
+
+        Empty if the cluster does not respond: the charts then have a gap.
+        """
         before = self._last
         try:
             after = self._last = take_snapshot(self._admin)
@@ -145,6 +156,7 @@ class History:
                 self._samples.popleft()
 
     def _time_groups(self) -> None:
+        """Sample the lag in seconds of the requested groups, if that is due."""
         if not self._timed or time.monotonic() - self._timed_s < TIMED_PAUSE_S:
             return
         self._timed_s = time.monotonic()

@@ -24,7 +24,7 @@ DESCRIPTION = "What the console's pages use. Offsets, ids and other numbers that
 
 
 class Console(Server):
-    """The cluster need not be up. Raises InvalidInput."""
+    """The web console's server. It starts even if the cluster is down. Raises InvalidInput."""
 
     def __init__(self, settings: Settings) -> None:
         self.settings = settings
@@ -34,7 +34,7 @@ class Console(Server):
         )
 
     def check(self) -> None:
-        """It also ends expired sessions."""
+        """End the expired sessions, and raise AdminError if the server has ended."""
         self.viewers.end_expired()
         super().check()
 
@@ -45,7 +45,10 @@ class Console(Server):
 
 class _Application(FastAPI):
     def openapi(self) -> dict[str, Any]:
-        """FastAPI describes each response that has a model as one JSON value."""
+        """Return the OpenAPI description, with the media type of JSON lines for streams.
+
+        FastAPI would describe one JSON value.
+        """
         description = super().openapi()
         for operation in (one for methods in description["paths"].values() for one in methods.values()):
             if (response := operation["responses"].get("200", {})).get("description") == LINES:
@@ -54,7 +57,7 @@ class _Application(FastAPI):
 
 
 def application(settings: Settings, viewers: Viewers) -> FastAPI:
-    """The API under /api, and the files of the page."""
+    """Build the FastAPI application: the API under /api, and the static files of the page."""
     app = _Application(
         title="quorumlog console",
         description=DESCRIPTION,

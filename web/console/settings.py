@@ -9,7 +9,7 @@ PORT = 19080
 
 @dataclass(frozen=True, slots=True)
 class Settings(Listening):
-    """Raises InvalidInput if other machines could use the console without a login or without TLS."""
+    """The settings of the console's server. Raises InvalidInput if other machines could use it without a login or without TLS."""
 
     port: int = PORT
     is_read_only: bool = False

@@ -1,4 +1,4 @@
-"""Who looks at the cluster. Each person has clients and caches of their own, so nobody sees what another one may see."""
+"""The console's sessions. Each has its own clients and caches, so no user sees data that was read with another's permissions."""
 
 import secrets
 import threading
@@ -27,7 +27,7 @@ KIND_AGE_S = 60.0
 
 
 class Viewer(Login):
-    """One session; or everybody, if the cluster has no logins. Owned by `Viewers`."""
+    """The clients, cache and history of one session, or of everybody if the cluster has no logins. Owned by `Viewers`."""
 
     def __init__(self, servers: Servers) -> None:
         super().__init__(servers, _admin)
@@ -38,17 +38,17 @@ class Viewer(Login):
         self._timeline: tuple[str | None, Timeline] = None, Timeline(self.admin)
 
     def is_quorumlog(self) -> bool:
-        """False for Apache Kafka. Raises AdminError."""
+        """Return whether the cluster is quorumlog, and not Apache Kafka. Raises AdminError."""
         return self.cache("is quorumlog", KIND_AGE_S, self.prober.features.is_quorumlog)
 
     def timeline(self, cluster_id: str | None) -> Timeline:
-        """A new cluster at the same addresses counts its events from the start."""
+        """Return the timeline of the controller's events. It starts afresh if a new cluster has taken over the same addresses."""
         if self._timeline[0] != cluster_id:
             self._timeline = cluster_id, Timeline(self.admin)
         return self._timeline[1]
 
     def check(self) -> None:
-        """Raises HttpError if the session has ended. The pages must also work while the cluster does not respond."""
+        """Raise HttpError if the session has ended or its password is refused. An outage of the cluster is tolerated."""
         if self.is_ended:
             raise Rejected(401, "login", "the session has ended")
         try:
@@ -64,7 +64,10 @@ class Viewer(Login):
 
 
 class Viewers:
-    """Owned by the console. Passwords stay in its memory; a browser gets only a random token. Raises HttpError."""
+    """The console's sessions, by token.
+
+    Passwords stay in the console's memory; a browser gets only a random token. Methods raise HttpError.
+    """
 
     def __init__(self, settings: Settings) -> None:
         self._settings = settings
@@ -75,14 +78,17 @@ class Viewers:
         self._logins = LoginLimit(wait_s=0)
 
     def cookie_of(self, request: HTTPConnection) -> str:
-        """The name of the session's cookie. Browsers send it to all ports of a host, on which other consoles may run."""
+        """Return the name of the session cookie. It includes the port, because browsers send cookies to all ports of a host."""
         return f"{self._cookie}-{request.scope['server'][1]}"
 
     def token_of(self, request: HTTPConnection) -> str | None:
         return request.cookies.get(self.cookie_of(request))
 
     def log_in(self, user: str, password: str) -> str:
-        """The token of a new session, if the cluster accepts these credentials. Raises AdminError if it does not respond."""
+        """Start a session and return its token, if the cluster accepts the credentials.
+
+        Raises AdminError if it does not respond.
+        """
         if self._everybody is not None:
             raise Rejected(400, "invalid", "this cluster has no logins")
         new = Viewer(self._settings.servers_of(user, password))  # it connects only when it is used
@@ -104,12 +110,13 @@ class Viewers:
                 viewer.close()
 
     def known(self, token: str | None) -> Viewer:
-        """Without a request to the cluster."""
+        """Return the token's viewer without a request to the cluster. Raises Rejected if there is no such session."""
         if (viewer := self._everybody or self._sessions.get(token or "")) is None:
             raise Rejected(401, "login", "log in with your user name and password for the cluster")
         return viewer
 
     def find(self, token: str | None) -> Viewer:
+        """Return the token's viewer after checking that its session is still valid, and mark it as used."""
         if self._everybody is not None:
             return self._everybody
         self.end_expired()

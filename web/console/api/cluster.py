@@ -31,7 +31,10 @@ EVENTS_MAX = 300
 
 @dataclass(frozen=True, slots=True)
 class Node:
-    """The numbers count partitions. `slow` is the evidence against a node on probation."""
+    """A node with its state, and the numbers of partitions that it leads, replicates and has in sync.
+
+    `slow` is the evidence against a node on probation.
+    """
 
     id: int
     address: str
@@ -46,7 +49,10 @@ class Node:
 
 @dataclass(frozen=True, slots=True)
 class Overview:
-    """Without a quorum, this is the last state that the nodes know. `partitions` includes the internal ones."""
+    """The health of the cluster, its counts of topics and partitions, and its nodes.
+
+    Without a quorum, this is the last state that the nodes know. `partitions` includes the internal ones.
+    """
 
     cluster_id: str | None
     is_quorumlog: bool
@@ -65,7 +71,7 @@ class Overview:
 
 @dataclass(frozen=True, slots=True)
 class Placement:
-    """Where one partition is. The first replica is the preferred leader."""
+    """The leader and the replicas of one partition. The first replica is the preferred leader."""
 
     topic: str
     partition: int
@@ -76,7 +82,7 @@ class Placement:
 
 @dataclass(frozen=True, slots=True)
 class Map:
-    """Of `total` partitions at most 600. Those that are not whole are chosen first."""
+    """The placements of at most 600 of `total` partitions. Unhealthy partitions are chosen first."""
 
     total: int
     partitions: Sequence[Placement]
@@ -92,7 +98,11 @@ class Traffic:
 
 @dataclass(frozen=True, slots=True)
 class Explanation:
-    """`causes` begins with the most important sentence. `behind` has the records that replicas lack, if one is out of sync."""
+    """The diagnosis of one partition.
+
+    `causes` begins with the most important sentence. If a replica is out of sync, `behind` counts the records that each one
+    lacks.
+    """
 
     placement: Placement
     nodes: Mapping[int, str]
@@ -105,13 +115,16 @@ class Explanation:
 
 @router.get("/cluster")
 def overview(viewer: Viewing) -> Overview:
-    """The health with its reasons, and the nodes."""
+    """Show the cluster's health with its reasons, and its nodes."""
     return _observed(viewer)[0]
 
 
 @router.get("/cluster/map")
 def partition_map(viewer: Viewing, topic: str = "", internal: bool = False, node: int | None = None) -> Map:
-    """The replicas of the partitions whose topic's name contains `topic`, on any node or one. Internal topics on request."""
+    """List the replicas of the partitions whose topic name contains `topic`, on all nodes or on `node`.
+
+    Internal topics are included only with `internal`.
+    """
     state = state_of(viewer)
     ill = {one.partition: one for one in state.summary.not_whole}
     chosen = [one for one in state.topics.values() if topic.lower() in one.name.lower() and (internal or not one.is_of_cluster)]
@@ -125,25 +138,25 @@ def partition_map(viewer: Viewing, topic: str = "", internal: bool = False, node
 
 @router.get("/cluster/traffic")
 def traffic(viewer: Viewing) -> list[Traffic]:
-    """The records that each node received, for up to an hour."""
+    """List the records per second that each node has received, for up to an hour."""
     return [Traffic(node.id, viewer.history.of_node(node.id)) for node in state_of(viewer).summary.nodes]
 
 
 @router.get("/cluster/quorum")
 def quorum(viewer: Viewing) -> list[Member]:
-    """The voters of the metadata quorum, and the other nodes."""
+    """List the voters of the metadata quorum, and the other nodes."""
     return viewer.cache("quorum", 2, viewer.admin.quorum.members)
 
 
 @router.get("/cluster/disks")
 def disks(viewer: Viewing) -> Usage:
-    """What fills the disks, and when they are full."""
+    """Show what fills the disks, and when they will be full."""
     return viewer.cache("disks", 15, lambda: read_usage(viewer.admin))
 
 
 @router.get("/cluster/events")
 def events(viewer: Viewing, topic: str | None = None, partition: int | None = None) -> list[Event]:
-    """The controller's latest decisions with their reasons, newest first."""
+    """List the controller's latest decisions with their reasons, newest first."""
     if not viewer.is_quorumlog():
         raise Unsupported("only the controller of quorumlog reports its decisions")
     cluster_id = state_of(viewer).summary.cluster_id
@@ -153,7 +166,7 @@ def events(viewer: Viewing, topic: str | None = None, partition: int | None = No
 
 @router.get("/partition")
 def explain(viewer: Viewing, topic: str, partition: Annotated[int, Query(ge=0)]) -> Explanation:
-    """Why a partition has no leader, is under-replicated or does not move, and what to do."""
+    """Explain why a partition has no leader, is under-replicated or does not move, and what to do."""
     place = TopicPartition(topic, partition)
     facts = viewer.cache(("explain", place), 2, lambda: read_facts(viewer.prober, place))
     found = partition_findings(facts)
@@ -169,6 +182,7 @@ def explain(viewer: Viewing, topic: str, partition: Annotated[int, Query(ge=0)])
 
 
 def state_of(viewer: Viewer) -> State:
+    """Return the cluster's state from the viewer's cache, or read it if it is too old."""
     return _observed(viewer)[1]
 
 
@@ -190,5 +204,8 @@ def _observe(viewer: Viewer) -> tuple[Overview, State]:
 
 
 def _services(viewer: Viewer) -> Mapping[int, Service]:
-    """Empty if the person may not describe the settings of the cluster."""
+    """Return each node's service state and rack.
+
+    Empty for Apache Kafka, or if the user may not describe the cluster's settings.
+    """
     return if_permitted(lambda: viewer.prober.nodes.services() if viewer.is_quorumlog() else {}) or {}

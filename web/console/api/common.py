@@ -29,15 +29,15 @@ STREAMS_OF_USER_MAX = 4
 LINES_TYPE = "application/x-ndjson"
 LINES = "Lines of JSON, each with this schema. After an error, the last one is a Failure."  # describes a `streamed` response
 
-CHANGER = "quorumlog.changer"  # in the scope of a request that changes something: its viewer
+CHANGER = "quorumlog.changer"  # scope key of a request that changes something; its value is the viewer
 _harmless: set[object] = set()
-_streams: list[str | None] = []  # the user of each
+_streams: list[str | None] = []  # the user of each open stream
 _streams_lock = threading.Lock()
 _adapter_of: Callable[[type], TypeAdapter[Any]] = cache(TypeAdapter)
 
 
 def _exact(given: object) -> int:
-    """A number with a fraction or an exponent has been rounded on its way."""
+    """Parse a 64-bit integer from an int or a decimal string. A float is refused, because it may have been rounded."""
     is_whole = type(given) is int or (isinstance(given, str) and re.fullmatch(DECIMAL, given))
     if not is_whole or not -(2**63) <= (number := int(str(given))) < 2**63:
         raise ValueError("expected a whole number of at most 64 bits")
@@ -67,6 +67,7 @@ def changes_nothing(endpoint: Endpoint) -> Endpoint:
 
 
 async def refuse_changes(request: Request) -> None:
+    """Raise Rejected if the console is read-only and the request would change something."""
     if settings_of(request).is_read_only and _is_change(request):
         raise Rejected(403, "read-only", "this console is read-only")
 
@@ -86,7 +87,7 @@ def _is_change(request: Request) -> bool:
 
 
 def forgetting_after_changes(app: ASGIApp) -> ASGIApp:
-    """Middleware: a viewer's cached answers are gone before the response to a change leaves, so the next page shows it."""
+    """Return middleware that clears the viewer's cache before the response to a change is sent, so the next page shows it."""
 
     async def serve(scope: Scope, receive: Receive, send: Send) -> None:
         async def forget_and_send(message: Message) -> None:
@@ -104,6 +105,7 @@ def forgetting_after_changes(app: ASGIApp) -> ASGIApp:
 
 
 def _viewer(request: Request) -> Viewer:
+    """Return the viewer of the request's session, and keep its history sampling. Raises HttpError without a session."""
     viewers = viewers_of(request)
     viewer = viewers.find(viewers.token_of(request))
     viewer.history.watch()
@@ -116,7 +118,10 @@ Viewing = Annotated[Viewer, Depends(_viewer)]
 
 
 def streamed(viewer: Viewer, items: Generator[Any, None, None]) -> StreamingResponse:
-    """A line of JSON for each dataclass. `items` must yield twice a second, because it can be stopped only in between."""
+    """Return a streaming response with one line of JSON for each item.
+
+    `items` must yield twice a second, because it can be stopped only between items.
+    """
 
     def lines() -> Generator[bytes, None, None]:
         try:
@@ -131,7 +136,10 @@ def streamed(viewer: Viewer, items: Generator[Any, None, None]) -> StreamingResp
 
 
 def streamed_bytes(viewer: Viewer, chunks: Generator[bytes, None, None], media_type: str, file_name: str) -> StreamingResponse:
-    """A download. After its first chunk, an error breaks the connection, so that the browser does not keep half a file."""
+    """Return a streaming response that downloads the chunks as a file.
+
+    After the first chunk, an error breaks the connection, so that the browser does not keep half a file.
+    """
     disposition = f"attachment; filename*=UTF-8''{quote(file_name, safe='')}"
     headers = {"Content-Disposition": disposition}
     return _Stream(viewer.user, _while_logged_in(viewer, chunks), media_type, headers, starts_now=True)
@@ -149,7 +157,7 @@ def _line(item: object) -> bytes:
 
 
 class _Stream(StreamingResponse):
-    """Holds one of the slots for streams, and closes its generator however the response ends."""
+    """A streaming response that holds one of the limited stream slots, and closes its generator however it ends."""
 
     def __init__(
         self,

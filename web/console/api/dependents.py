@@ -18,7 +18,7 @@ Acls = Annotated[tuple[Rule, ...], Field(max_length=DELETED_MAX)]
 
 
 class PlannedRemoval(Body):
-    """What would be deleted. New ACLs and a change of a tenant can revoke permissions, too."""
+    """The things that would be deleted or changed. New ACLs and a change of a tenant can revoke permissions, too."""
 
     topics: Names = ()
     groups: Names = ()

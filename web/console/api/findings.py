@@ -1,4 +1,4 @@
-"""A finding as the API shows it. A page has an action in the place of its command."""
+"""A finding of a diagnosis as the API shows it. The page offers an action instead of the finding's command."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass, fields
@@ -11,7 +11,10 @@ from .common import Int64
 
 @dataclass(frozen=True, slots=True)
 class ShownFinding:
-    """`guess` is a cause that the cluster cannot see. `text` is the whole finding, as the command prints it."""
+    """One finding of a diagnosis: what was observed, and what to do.
+
+    `guess` is a possible cause that the cluster cannot see. `text` is the whole finding, as the command prints it.
+    """
 
     kind: str
     severity: Severity

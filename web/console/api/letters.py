@@ -47,12 +47,17 @@ TRANSACTION_BYTES = 8 << 20
 
 
 class LetterPlace(Body):
+    """The partition and offset of a record in a dead-letter topic."""
+
     partition: Number
     offset: Int64
 
 
 class LetterSelection(Body):
-    """All that is given must apply. `error` is the whole name of an exception; `cause` is RE2 for 'EXCEPTION: message'."""
+    """A filter for the records of a dead-letter topic.
+
+    All given conditions must apply. `error` is the whole name of an exception; `cause` is RE2 for 'EXCEPTION: message'.
+    """
 
     topic: Name
     start: GoalText = ""
@@ -62,30 +67,39 @@ class LetterSelection(Body):
     letters: Annotated[list[LetterPlace], Field(max_length=1_000)] = []  # noqa: RUF012 (pydantic copies a default)
 
     def spans(self, viewer: Viewer) -> Spans:
+        """Return each partition's range of offsets to read, from `start` to the end."""
         return spans(viewer.admin, viewer.admin.topics.describe(self.topic).places(), goal_of(self.start, EARLIEST))
 
     def batches(self, viewer: Viewer, wanted: Spans) -> Generator[tuple[list[Letter], float], None, None]:
-        """Without regard to `error`."""
+        """Yield batches of the matching dead-letter records, each with the fraction read so far. `error` is not applied here."""
         places = [(one.partition, one.offset) for one in self.letters]
         accepts = wants(places, expression(self.cause) if self.cause else None, self.group or None)
         with closing(letter_batches(viewer.admin, wanted)) as batches:
             yield from ((list(filter(accepts, letters)), share) for letters, share in batches)
 
     def of_error(self, letters: list[Letter]) -> list[Letter]:
+        """Return the records whose exception is `error`, or all of them if `error` is empty."""
         return [one for one in letters if not self.error or one.error[:TEXT_MAX] == self.error]
 
 
 class LettersRequest(LetterSelection):
+    """A request for one page of dead-letter records."""
+
     skip: Annotated[int, Field(ge=0, lt=2**53)] = 0
     count: Annotated[int, Field(ge=0, le=200)] = 50
 
 
 class LettersUntil(LetterSelection):
+    """A selection of dead-letter records that ends at the cursor `until`."""
+
     until: Cursor = ""
 
 
 class LetterReplay(LettersUntil):
-    """Letters go to the group that has failed. With `is_to_source`, they go to their own topic, and so to all its groups."""
+    """A request to replay dead-letter records.
+
+    They go to the group that has failed. With `is_to_source`, they go to their own topic, and so to all its groups.
+    """
 
     is_to_source: bool = False
 
@@ -100,6 +114,8 @@ class LetterTopics:
 
 @dataclass(frozen=True, slots=True)
 class LetterCause:
+    """An exception, with the number and the time range of the dead-letter records that it has caused."""
+
     error: str
     count: Int64
     first_ms: Int64
@@ -109,7 +125,10 @@ class LetterCause:
 
 @dataclass(frozen=True, slots=True)
 class ShownLetter:
-    """`topic`, `partition` and `offset` are those of the record that has failed, if the headers have them."""
+    """A dead-letter record with the cause of its failure.
+
+    `topic`, `partition` and `offset` are those of the record that has failed, if the headers have them.
+    """
 
     record: ShownRecord
     error: str
@@ -124,7 +143,10 @@ class ShownLetter:
 
 @dataclass(frozen=True, slots=True)
 class LettersProgress:
-    """`causes` ignores the request's `error`; `count` does not. `letters` is empty until `is_over`."""
+    """One progress line of a listing of dead-letter records.
+
+    `causes` ignores the request's `error`; `count` does not. `letters` is empty until `is_over`.
+    """
 
     share: float
     count: Int64
@@ -150,7 +172,10 @@ class LetterRedelivery:
 
 @dataclass(frozen=True, slots=True)
 class LetterPlan:
-    """A replay `until` this cursor leaves out the letters that have arrived since, and those that `refusal` is about."""
+    """One progress line of a replay's preview; the last one says where the dead-letter records would go.
+
+    A replay with this `until` leaves out the records that have arrived since, and those that `refusal` is about.
+    """
 
     share: float
     targets: list[LetterTarget]
@@ -162,6 +187,8 @@ class LetterPlan:
 
 @dataclass(frozen=True, slots=True)
 class LettersReplayed:
+    """One progress line of a replay or a discard of dead-letter records."""
+
     share: float
     count: Int64
     is_over: bool
@@ -169,14 +196,14 @@ class LettersReplayed:
 
 @router.get("/letters/topics")
 def letter_topics(viewer: Viewing) -> LetterTopics:
-    """The topics whose names contain dlq or dlt."""
+    """List the dead-letter topics: those whose names contain dlq or dlt."""
     return LetterTopics(sorted(topics_of_letters(viewer.admin)))
 
 
 @router.post("/letters/read", response_model=LettersProgress, response_description=LINES)
 @changes_nothing
 def list_letters(viewer: Viewing, request: LettersRequest) -> StreamingResponse:
-    """The letters that were not replayed, and their causes, as lines of JSON with the progress."""
+    """List the dead-letter records that were not replayed, and their causes, as lines of JSON with the progress."""
     wanted, decoder = request.spans(viewer), decoder_of(viewer)
     warnings: list[str] = []
     guard = LetterGuard(viewer.admin, request.topic, warnings.append)
@@ -200,7 +227,7 @@ def list_letters(viewer: Viewing, request: LettersRequest) -> StreamingResponse:
 @router.post("/letters/preview", response_model=LetterPlan, response_description=LINES)
 @changes_nothing
 def preview_letters(viewer: Viewing, request: LetterReplay) -> StreamingResponse:
-    """How many letters a replay would send to which topics, as lines of JSON with the progress."""
+    """Count the dead-letter records that a replay would send to each topic, as lines of JSON with the progress."""
     wanted, routing = request.spans(viewer), request.router(viewer)
     guard = LetterGuard(viewer.admin, request.topic)
 
@@ -225,14 +252,17 @@ def preview_letters(viewer: Viewing, request: LetterReplay) -> StreamingResponse
 
 @router.post("/letters/replay", response_model=LettersReplayed, response_description=LINES)
 def replay_letters(viewer: Viewing, request: LetterReplay) -> StreamingResponse:
-    """Replay letters in transactions, each letter once, also if the client disconnects and sends the request again."""
+    """Replay dead-letter records in transactions: each one once, even if the client disconnects and repeats the request."""
     routing = request.router(viewer)
     return _in_steps(viewer, request, lambda replay, letters: replay.send_routed(letters, routing), routing.check)
 
 
 @router.post("/letters/discard", response_model=LettersReplayed, response_description=LINES)
 def discard_letters(viewer: Viewing, request: LettersUntil) -> StreamingResponse:
-    """Stop listing and replaying letters. `/letters/read` has their number, and the cursor for `until`."""
+    """Discard dead-letter records, so that they are no longer listed or replayed.
+
+    `/letters/read` returns their number, and the cursor for `until`.
+    """
     return _in_steps(viewer, request, lambda replay, letters: replay.discard([one.place for one in letters]))
 
 
@@ -242,6 +272,8 @@ def _in_steps(
     step: Callable[[Replay, list[Letter]], int],
     check: Callable[[int], None] = lambda _: None,
 ) -> StreamingResponse:
+    """Apply `step` to the selected dead-letter records, a batch at a time, and stream the progress."""
+
     def lines() -> Generator[LettersReplayed, None, None]:
         guard = LetterGuard(viewer.admin, request.topic)
         replay = Replay(viewer.admin, request.topic)  # before the ends are requested: it stops any other replay

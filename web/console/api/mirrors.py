@@ -15,7 +15,10 @@ MAX_AGE_S = 2.0
 
 @dataclass(frozen=True, slots=True)
 class MirroredPartition:
-    """`source_end` and `lag_records` are null until the leader has reached the source."""
+    """The state and lag of one mirrored partition.
+
+    `source_end` and `lag_records` are null until the leader has reached the source.
+    """
 
     topic: str
     partition: int
@@ -28,7 +31,7 @@ class MirroredPartition:
 
 @dataclass(frozen=True, slots=True)
 class Mirror:
-    """`stops` need an operator; `troubles` may pass. Both are sentences."""
+    """A mirror with its state and lag. `stops` describes problems that need an operator, `troubles` those that may pass."""
 
     name: str
     state: str

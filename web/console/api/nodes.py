@@ -21,16 +21,19 @@ RESPONDING = ("up", "fenced")
 
 @dataclass(frozen=True, slots=True)
 class NodeFacts:
-    """Empty for a node that does not respond, for Apache Kafka, and without DESCRIBE_CONFIGS on the cluster."""
+    """A node's version and the expiry of its certificates.
+
+    Empty for a node that does not respond, for Apache Kafka, and without DESCRIBE_CONFIGS on the cluster.
+    """
 
     version: str | None
-    certificate_days: Mapping[str, int]  # that are left, by use
+    certificate_days: Mapping[str, int]  # days until expiry, by the certificate's use
     warnings: Sequence[str]
 
 
 @router.get("/node")
 def describe_node(viewer: Viewing, node: Number) -> NodeFacts:
-    """The version of a node, and when its certificates expire."""
+    """Show the version of a node, and when its certificates expire."""
     responds = state_of(viewer).node(node).state in RESPONDING
     facts = viewer.cache(("node", node), MAX_AGE_S, lambda: viewer.prober.nodes.facts(node)) if responds else Facts()
     return NodeFacts(facts.version, facts.days_left(time.time()), facts.warnings(node, time.time()))

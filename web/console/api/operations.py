@@ -21,6 +21,8 @@ router = APIRouter(tags=["Operations"])
 
 
 class Throttled(Body):
+    """A request with an optional limit on the rate at which replicas are copied."""
+
     throttle: Annotated[str, Field(max_length=50, description="How fast each node copies, such as 10MB/s. Empty: no limit.")] = ""
 
     @property
@@ -29,14 +31,20 @@ class Throttled(Body):
 
 
 class ServiceChange(Throttled):
-    """A drained node leads nothing. A decommissioned one also gives its replicas to others."""
+    """A request to drain or decommission a node, or to return it to service.
+
+    A drained node gives up its leaderships. A decommissioned one also gives its replicas to others.
+    """
 
     node: Number
     service: Literal["in service", "drained", "decommissioned"]
 
 
 class MoveRequest(Throttled):
-    """Without `partitions`, all of the topic. The preferred leaders are distributed over the nodes `to`."""
+    """A request to move partitions to the nodes `to`.
+
+    Without `partitions`, all partitions of the topic move. The preferred leaders are distributed over these nodes.
+    """
 
     topic: str
     partitions: Sequence[Number] = ()
@@ -44,7 +52,10 @@ class MoveRequest(Throttled):
 
 
 class Election(Body):
-    """Of the preferred replica. With `is_unclean`, of any live one if there is no leader: records can be lost."""
+    """A request to elect the preferred replica as a partition's leader.
+
+    With `is_unclean`, any live replica can be elected if there is no leader, and records can be lost.
+    """
 
     topic: str
     partition: Number
@@ -53,7 +64,9 @@ class Election(Body):
 
 @dataclass(frozen=True, slots=True)
 class ServicePreview:
-    """`kept` counts the partitions that no other replica can lead. `needed_for` says why the node must not be stopped now.
+    """The effects of draining or decommissioning a node.
+
+    `kept` counts the partitions that no other replica can lead. `needed_for` says why the node must not be stopped now.
 
     `warnings` do not forbid the stop. The topics in `shrinking` lose a replica.
     """
@@ -68,7 +81,10 @@ class ServicePreview:
 
 @dataclass(frozen=True, slots=True)
 class PartitionMove:
-    """`copied_bytes` are those that the new replicas need; None if that is not known. `share` of them has arrived."""
+    """A planned or running move of a partition's replicas.
+
+    `copied_bytes` is what the new replicas need, or null if unknown. `share` is the fraction that has arrived.
+    """
 
     topic: str
     partition: int
@@ -81,7 +97,7 @@ class PartitionMove:
 @router.post("/node/preview")
 @changes_nothing
 def preview_service(change: ServiceChange, viewer: Viewing) -> ServicePreview:
-    """What a node would give up. A decommission that the controller would refuse is an error."""
+    """Show which leaderships and replicas a node would give up. A decommission that the controller would refuse is an error."""
     state, _ = read_state(viewer.prober), change.bytes_per_s
     node, services = state.node(change.node), viewer.admin.nodes.services()
     shrinking = []
@@ -110,7 +126,7 @@ def change_service(change: ServiceChange, viewer: Viewing) -> None:
 
 @router.get("/balance")
 def plan(viewer: Viewing) -> Plan:
-    """The load of the nodes, and what the balancer moves or would move."""
+    """Show the load of the nodes, and what the balancer moves or would move."""
     return viewer.cache("balance", 3, viewer.admin.balance.plan)
 
 
@@ -131,7 +147,7 @@ def stop_balance(viewer: Viewing) -> None:
 
 @router.get("/moves")
 def moves(viewer: Viewing) -> list[PartitionMove]:
-    """The moves in progress."""
+    """List the partition moves in progress."""
     copies = viewer.cache("moves", 1, viewer.admin.moves.copies)
     return [PartitionMove(*place, one.move.origin, one.move.to, share=round(one.share, 3)) for place, one in copies.items()]
 
@@ -139,7 +155,7 @@ def moves(viewer: Viewing) -> list[PartitionMove]:
 @router.post("/moves/preview")
 @changes_nothing
 def preview_moves(request: MoveRequest, viewer: Viewing) -> list[PartitionMove]:
-    """The partitions that would move, and the bytes that would be copied."""
+    """List the partitions that would move, and the bytes that would be copied."""
     wanted, _ = _wanted(request, viewer), request.bytes_per_s
     partitions, sizes, found = viewer.admin.topics.describe(request.topic).partitions, viewer.admin.logs.sizes(wanted), []
     for place, nodes in wanted.items():
@@ -177,6 +193,7 @@ def elect(election: Election, viewer: Viewing) -> None:
 
 
 def _wanted(request: MoveRequest, viewer: Viewer) -> Assignment:
+    """Check the target nodes of a move, and return the new replicas of each partition."""
     if len(set(request.to)) != len(request.to):
         raise InvalidInput("a node is named twice: it can have only one replica of a partition")
     if missing := set(request.to) - viewer.admin.metadata(()).brokers.keys():

@@ -19,7 +19,7 @@ Name = Annotated[str, Field(min_length=1, max_length=8000)]  # of a topic or a g
 
 
 def max_age_s(topics: Iterable[Topic], per_s: int = PARTITIONS_PER_S) -> float:
-    """How long a result about these topics is kept."""
+    """Return how long to cache a result about these topics: the more partitions they have, the longer."""
     return max(FRESH_S, sum(len(one.partitions) for one in topics) / per_s)
 
 
@@ -28,13 +28,15 @@ def all_topics(viewer: Viewer) -> Mapping[str, Topic]:
 
 
 def one_topic(viewer: Viewer, name: str) -> Topic:
-    """Raises NotFound."""
+    """Return a topic's metadata through the viewer's cache. Raises NotFound."""
     return viewer.cache(
         f"topic {name}", lambda found: max_age_s([found], LISTED_PER_S), lambda: viewer.admin.topics.describe(name)
     )
 
 
 def all_groups(viewer: Viewer) -> tuple[list[tuple[Summary, list[PartitionLag]]], Logs]:
+    """Return each group with its lag by partition, and the offsets of the logs, through the viewer's cache."""
+
     def read() -> tuple[float, tuple[list[tuple[Summary, list[PartitionLag]]], Logs]]:
         topics = viewer.admin.topics.all()
         groups, logs = overview(viewer.admin, topics)
@@ -44,7 +46,7 @@ def all_groups(viewer: Viewer) -> tuple[list[tuple[Summary, list[PartitionLag]]]
 
 
 def one_group(viewer: Viewer, name: str) -> tuple[Description[Owner, PartitionLag], Logs]:
-    """Raises NotFound."""
+    """Return a group's description and the offsets of its logs, through the viewer's cache. Raises NotFound."""
 
     def read() -> tuple[float, tuple[Description[Owner, PartitionLag], Logs]]:
         group, logs, topics = describe_with_logs(viewer.admin, name)
@@ -54,5 +56,5 @@ def one_group(viewer: Viewer, name: str) -> tuple[Description[Owner, PartitionLa
 
 
 def _age_of_groups_s(topics: Mapping[str, Topic], positions: int) -> float:
-    """A read about groups also lists all topics."""
+    """Return how long to cache a result about groups. Such a read also lists all topics."""
     return max(max_age_s(topics.values(), LISTED_PER_S), positions / PARTITIONS_PER_S)

@@ -16,7 +16,7 @@ FOUND_AGE_S = 30.0
 
 
 def registry_for(viewer: Viewer) -> Registry:
-    """The one that the console was started with, or that the nodes name. Raises Unsupported if there is none."""
+    """Return the viewer's cached client of the schema registry. Raises Unsupported if there is no registry."""
     return viewer.cache(KEY, FOUND_AGE_S, lambda: find_registry(viewer.admin, "console"))
 
 

@@ -1,4 +1,4 @@
-"""The schema registry: subjects, versions, differences and compatibility. A schema is text on the whole way."""
+"""The schema registry: subjects, versions, differences and compatibility. Schemas are always passed as text."""
 
 import difflib
 from collections.abc import Mapping
@@ -34,7 +34,10 @@ OptionalNumber = Annotated[int | None, Query(ge=1, le=NUMBER_MAX)]
 
 @dataclass(frozen=True, slots=True)
 class SubjectRow:
-    """`version`, `id` and `type` are those of the latest version; null if the registry does not list them."""
+    """A subject in the list of subjects.
+
+    `version`, `id` and `type` are those of the latest version; null if the registry does not list them.
+    """
 
     subject: str
     is_deleted: bool
@@ -58,7 +61,7 @@ class SubjectVersion:
 
 @dataclass(frozen=True, slots=True)
 class SchemaReference:
-    """`name` is how the schema calls the other one."""
+    """A reference to another schema. `name` is the name by which the referring schema uses it."""
 
     name: Annotated[str, Field(min_length=1)]
     subject: Annotated[str, Field(min_length=1)]
@@ -67,7 +70,10 @@ class SchemaReference:
 
 @dataclass(frozen=True, slots=True)
 class SchemaVersion:
-    """`versions` are all of the subject. Those that are also in `deleted` can still be read."""
+    """One version of a subject, with its schema text and references.
+
+    `versions` lists all versions of the subject. Those that are also in `deleted` can still be read.
+    """
 
     subject: str
     version: int
@@ -84,7 +90,10 @@ class SchemaVersion:
 
 @dataclass(frozen=True, slots=True)
 class DiffLine:
-    """`old` and `new` are its numbers in the two versions. One of them is null if the line was added or removed."""
+    """One line of a schema diff.
+
+    `old` and `new` are its line numbers in the two versions. One of them is null if the line was added or removed.
+    """
 
     old: int | None
     new: int | None
@@ -99,7 +108,10 @@ class SchemaProblem:
 
 @dataclass(frozen=True, slots=True)
 class SchemaDiff:
-    """`new_reads_old` is what prevents the new version from reading data of the old one; `old_reads_new` is the reverse."""
+    """The differences between two versions of a schema, and their compatibility.
+
+    `new_reads_old` is what prevents the new version from reading data of the old one; `old_reads_new` is the reverse.
+    """
 
     lines: list[DiffLine]
     new_reads_old: list[SchemaProblem]
@@ -108,7 +120,7 @@ class SchemaDiff:
 
 @dataclass(frozen=True, slots=True)
 class SchemaCheck:
-    """`status` is new, unchanged, compatible, incompatible or invalid."""
+    """The result of a compatibility check. `status` is new, unchanged, compatible, incompatible or invalid."""
 
     status: str
     level: str
@@ -124,7 +136,7 @@ class RegisteredSchema:
 
 @dataclass(frozen=True, slots=True)
 class SchemaDeletion:
-    """The registry refuses it while `referenced_by` has versions that are not deleted."""
+    """The versions that a deletion would delete. The registry refuses it while `referenced_by` has undeleted versions."""
 
     versions: list[RegisteredSchema]
     referenced_by: list[SubjectVersion]
@@ -143,7 +155,7 @@ class NewSchema(Body):
 
 
 class NewLevel(Body):
-    """Without `subject`, the general level."""
+    """A compatibility level to set for a subject. Without `subject`, it is the registry's general level."""
 
     subject: Annotated[str | None, Field(min_length=1)] = None
     level: Literal[
@@ -280,7 +292,7 @@ def _differences(old: list[str], new: list[str]) -> list[DiffLine]:
 
 
 def _changes(old: list[str], new: list[str]) -> list[tuple[str, int, int, int, int]]:
-    """Those of difflib. If the same result allows it, added or removed lines begin with the brace of their object."""
+    """Return difflib's opcodes for two texts, shifted where possible so that added or removed lines begin at an opening brace."""
     found: list[tuple[str, int, int, int, int]] = list(difflib.SequenceMatcher(None, old, new).get_opcodes())
     for index in range(1, len(found) - 1):
         before, (change, old_start, old_end, new_start, new_end), after = found[index - 1 : index + 2]

@@ -10,11 +10,11 @@ MAX_AGE_S = 5
 
 @router.get("/topics/names")
 def topics(viewer: Viewing) -> list[str]:
-    """The topics that the person may describe."""
+    """List the names of the topics that the user may describe."""
     return viewer.cache("topic names", MAX_AGE_S, lambda: list(viewer.admin.topics.all()))
 
 
 @router.get("/groups/names")
 def groups(viewer: Viewing) -> list[str]:
-    """The groups that the person may list."""
+    """List the names of the groups that the user may list."""
     return viewer.cache("group names", MAX_AGE_S, lambda: sorted(viewer.admin.groups.all()))

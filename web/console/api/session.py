@@ -16,7 +16,7 @@ router = APIRouter(tags=["Session"])
 
 @dataclass(frozen=True, slots=True)
 class Session:
-    """`user` is None before a login, and on a cluster without logins."""
+    """The state of the browser's session. `user` is null before a login, and on a cluster without logins."""
 
     user: str | None
     needs_login: bool
@@ -25,7 +25,7 @@ class Session:
 
 
 class Credentials(Body):
-    """With OAUTHBEARER, the id and the secret of a client of the identity provider."""
+    """A user name and password for the cluster. With OAUTHBEARER, the id and secret of a client of the identity provider."""
 
     user: Annotated[str, Field(min_length=1, max_length=1_000)]
     password: Annotated[str, Field(min_length=1, max_length=10_000)]
@@ -33,7 +33,7 @@ class Credentials(Body):
 
 @router.get("/session")
 def describe(request: Request) -> Session:
-    """Who is logged in, and what the console permits."""
+    """Show who is logged in, and what the console permits."""
     viewers = viewers_of(request)
     try:
         return _session(request, viewers.find(viewers.token_of(request)).user)
@@ -68,5 +68,5 @@ def _session(request: Request, user: str | None) -> Session:
 
 
 def _is_secure(request: Request) -> bool:
-    """A proxy in front of the console may have ended TLS."""
+    """Return whether the browser uses HTTPS. A proxy in front of the console may have terminated TLS."""
     return settings_of(request).uses_tls or request.headers.get("origin", "").startswith("https:")

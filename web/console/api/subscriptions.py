@@ -18,7 +18,10 @@ MAX_AGE_S = 2.0
 
 @dataclass(frozen=True, slots=True)
 class PushSubscription:
-    """`backlog` is null if a leader does not respond, `gateways` if the topic is hidden. `failed` counts the dead letters."""
+    """The status of a push subscription.
+
+    `backlog` is null if a leader does not respond, `gateways` if the topic is hidden. `failed` counts the dead letters.
+    """
 
     name: str
     topic: str

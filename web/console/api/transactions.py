@@ -26,7 +26,11 @@ HANGING_S = (MAX_TIMEOUT_MS + PATIENCE_MS) // 1000
 
 @dataclass(frozen=True, slots=True)
 class TransactionRow:
-    """`name` is the transactional id, and `state` is Kafka's word. The last three are null unless a transaction is open."""
+    """A transactional id in the list of transactions.
+
+    `name` is the id, and `state` is Kafka's name of its state. `age_s`, `timeout_s` and `partition_count` are null unless a
+    transaction is open.
+    """
 
     name: str
     producer_id: Int64
@@ -39,8 +43,10 @@ class TransactionRow:
 
 @dataclass(frozen=True, slots=True)
 class TransactionPartition:
-    """Readers of committed records stop at `start_offset` or before. It is null if no record is written, or if the user may not
-    read the topic.
+    """One partition of a transaction.
+
+    Readers of committed records stop at `start_offset` or before. It is null if no record is written, or if the user may not read
+    the topic.
     """
 
     topic: str
@@ -63,7 +69,7 @@ class TransactionDetail:
 
 @dataclass(frozen=True, slots=True)
 class OpenTransaction:
-    """One on one partition. `held_back` counts the offsets from its start to the end of the partition.
+    """A transaction that is open on one partition. `held_back` counts the offsets from its start to the end of the partition.
 
     It is `open` if a coordinator counts the partition. Otherwise it is `unknown`, and `hanging` after 20 idle minutes.
     `groups` have not committed an offset beyond its start; they are looked up only if it is not `open`.
@@ -83,7 +89,10 @@ class OpenTransaction:
 
 @dataclass(frozen=True, slots=True)
 class OpenTransactions:
-    """`unexamined` counts the partitions whose producers are not known, and `reason` says why for the first one."""
+    """The transactions that are open on the cluster's partitions.
+
+    `unexamined` counts the partitions whose producers are not known, and `reason` says why for the first one.
+    """
 
     transactions: list[OpenTransaction]
     unexamined: int
@@ -194,6 +203,7 @@ def _open_one(barrier: Barrier, commits: Mapping[str, int]) -> OpenTransaction:
 
 
 def _held_back(start: int | None, end: int | None) -> int | None:
+    """Return the number of offsets from a transaction's start to the end of the log, or None if either is unknown."""
     return None if start is None or end is None else max(0, end - start)
 
 

@@ -50,7 +50,7 @@ class Rule:
 
 @dataclass(frozen=True, slots=True)
 class ShownRule:
-    """`problem` says why the rule may never apply."""
+    """An ACL with a sentence that explains it. `problem` says why the rule may never apply."""
 
     rule: Rule
     sentence: str
@@ -59,7 +59,7 @@ class ShownRule:
 
 @dataclass(frozen=True, slots=True)
 class Policy:
-    """What the configuration of a node says."""
+    """The authorization settings in a node's configuration."""
 
     is_enforced: bool
     super_users: list[str]
@@ -68,7 +68,10 @@ class Policy:
 
 @dataclass(frozen=True, slots=True)
 class Rules:
-    """`policy` is null if the user cannot see these settings. `operations` are those of each type of resource."""
+    """All ACLs, and how the cluster enforces them.
+
+    `policy` is null if the user cannot see these settings. `operations` lists the operations of each type of resource.
+    """
 
     has_authorizer: bool
     policy: Policy | None
@@ -78,6 +81,8 @@ class Rules:
 
 @dataclass(frozen=True, slots=True)
 class GrantPlan:
+    """The ACLs of a grant, split into new and existing ones, with warnings about those that have no effect."""
+
     new: list[ShownRule]
     existing: list[ShownRule]
     warnings: list[str]
@@ -85,7 +90,10 @@ class GrantPlan:
 
 @dataclass(frozen=True, slots=True)
 class AccessDecision:
-    """`acl` is null if no ACL decides. `others` are the further ACLs about the resource that name the user or everybody."""
+    """Whether a user may perform an operation, and why.
+
+    `acl` is null if no ACL decides. `others` are the further ACLs about the resource that name the user or everybody.
+    """
 
     is_allowed: bool
     reason: str
@@ -94,14 +102,14 @@ class AccessDecision:
 
 
 class NamedResource(Body):
-    """The cluster needs no name."""
+    """A resource of an ACL, by type and name. The type `cluster` needs no name."""
 
     type: str
     name: str = ""
 
 
 class Grant(Body):
-    """Either `operations` on each resource, or a `role`.
+    """A request to allow or deny a user either `operations` on each resource, or the operations of a `role`.
 
     A producer writes to topics and with transactional ids; a consumer reads topics, in groups. `as_written` accepts names that
     look like mistakes.
@@ -118,6 +126,8 @@ class Grant(Body):
 
 
 class Revocation(Body):
+    """The ACLs to delete."""
+
     acls: Annotated[list[Rule], Field(min_length=1, max_length=DELETED_MAX)]
 
 
@@ -187,7 +197,7 @@ def _rules(viewer: Viewer) -> Rules:
 
 
 def _wanted(grant: Grant) -> list[Acl]:
-    """Raises InvalidInput."""
+    """Return the ACLs that a grant asks for, without duplicates. Raises InvalidInput."""
     wanted = acls_for([principal(grant.user)], _actions(grant), is_prefix=grant.is_prefix, deny=grant.deny, host=grant.host)
     for acl in wanted:
         if problem := without_meaning(acl.operation, acl.resource_type):
@@ -198,6 +208,7 @@ def _wanted(grant: Grant) -> list[Acl]:
 
 
 def _actions(grant: Grant) -> list[tuple[Operation, Resource]]:
+    """Return each pair of an operation and a resource that the grant covers."""
     resources = [_resource(one.type, one.name) for one in grant.resources]
     if (grant.role is None) is not bool(grant.operations):
         raise InvalidInput("name either operations or a role")
@@ -232,7 +243,7 @@ def _operation(word: str) -> Operation:
 
 
 def acl_of(rule: Rule) -> Acl:
-    """Raises InvalidInput."""
+    """Convert a rule of the API to an ACL of the admin client. Raises InvalidInput."""
     action = _operation(rule.operation), _resource(rule.resource_type, rule.resource_name)
     return acls_for([rule.principal], [action], is_prefix=rule.is_prefix, deny=rule.permission == "deny", host=rule.host)[0]
 

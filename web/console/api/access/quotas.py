@@ -1,4 +1,4 @@
-"""How much users, clients and addresses may use."""
+"""Quotas of users, client ids and IP addresses."""
 
 import math
 from dataclasses import dataclass
@@ -18,7 +18,10 @@ router = APIRouter()
 
 @dataclass(frozen=True, slots=True)
 class Quota:
-    """In `entity`, null means each one without a quota of its own. `value` is a decimal number."""
+    """One quota of a user, client id or address.
+
+    In `entity`, null is the default for all that have no quota of their own. `value` is a decimal number.
+    """
 
     entity: dict[str, str | None]
     key: str
@@ -26,20 +29,21 @@ class Quota:
 
 
 class QuotaPlace(Body):
-    """In `entity`, null means each one without a quota of its own."""
+    """The entity and the key that identify a quota. In `entity`, null is the default for all that have no quota of their own."""
 
     entity: dict[Literal["user", "client-id", "ip"], str | None]
     key: str
 
     @property
     def written(self) -> Entity:
+        """The entity in the form of the admin client. Raises InvalidInput if it is empty."""
         if not self.entity:
             raise InvalidInput("name a user, a client id or an address")
         return {str(kind): name for kind, name in self.entity.items()}
 
 
 class NewQuota(QuotaPlace):
-    """`value` can have a unit: 10MB/s, 50%. `as_written` accepts names that look like mistakes."""
+    """A quota to set. `value` can have a unit: 10MB/s, 50%. `as_written` accepts names that look like mistakes."""
 
     value: Annotated[str, Field(max_length=100)]
     as_written: bool = False

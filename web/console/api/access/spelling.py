@@ -1,4 +1,4 @@
-"""Names in ACLs and quotas that look like mistakes, in the words of the page."""
+"""Warnings about names in ACLs and quotas that look like mistakes, reworded for the console's forms."""
 
 import re
 
@@ -9,7 +9,7 @@ QUOTED = r"""'(?:[^'\\]|\\.)*'|"(?:[^"\\]|\\.)*\""""  # a name, which must stay 
 
 
 def for_page(problem: str) -> str:
-    """admin/ names the options of the command line; the page has fields."""
+    """Replace the command-line options in a message from admin/ with the names of the form's fields."""
     for option, field in WORDS.items():
         problem = _replaced(problem, option, field)
     return problem
@@ -20,6 +20,6 @@ def _replaced(problem: str, option: str, field: str) -> str:
 
 
 def refuse(problem: str | None) -> None:
-    """Raises InvalidInput."""
+    """Raise InvalidInput if there is a spelling problem, with advice on how to use the name anyway."""
     if problem is not None:
         raise InvalidInput(f'{for_page(problem)}. If you mean exactly this name, choose "As written"')

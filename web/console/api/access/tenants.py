@@ -21,7 +21,7 @@ Values = Annotated[dict[Text, Text | None], Field(max_length=100)]
 
 @dataclass(frozen=True, slots=True)
 class TenantRow:
-    """The last three are null until a new tenant is measured."""
+    """A tenant with its limits and usage. `topics`, `partitions` and `stored_bytes` are null until a new tenant is measured."""
 
     name: str
     prefix: str
@@ -34,7 +34,10 @@ class TenantRow:
 
 
 class TenantValues(Body):
-    """Limits can have units, such as 50GB. Null removes a limit or a default. `as_written` accepts unusual names of users."""
+    """The name, limits and defaults of a tenant to create or change.
+
+    Limits can have units, such as 50GB. Null removes a limit or a default. `as_written` accepts unusual names of users.
+    """
 
     name: Text
     limits: Values = Field(default_factory=dict)
@@ -43,7 +46,7 @@ class TenantValues(Body):
 
 
 class NewTenant(TenantValues):
-    """The default prefix is the name and a dot."""
+    """A tenant to create. The default prefix is the name and a dot."""
 
     prefix: Text | None = None
     users: Users = ()

@@ -27,7 +27,7 @@ class NewPassword(Body):
 
 
 class NewUser(NewPassword):
-    """Without `mechanisms`, the user can log in with both."""
+    """A SCRAM user to create. Without `mechanisms`, the user can log in with both."""
 
     mechanisms: Annotated[tuple[Literal["SCRAM-SHA-512", "SCRAM-SHA-256"], ...], Field(max_length=2)] = ()
 

@@ -26,7 +26,10 @@ PICTURED_MAX = 6  # partitions of one finding
 
 @dataclass(frozen=True, slots=True)
 class GroupRow:
-    """`members` is null if the user may not describe the group. `trend` has the last lags."""
+    """A consumer group in the list of groups.
+
+    `members` is null if the user may not describe the group. `trend` has the last lags.
+    """
 
     name: str
     type: str
@@ -40,7 +43,7 @@ class GroupRow:
 
 @dataclass(frozen=True, slots=True)
 class GroupWaiting:
-    """`waiting_s` is the age of the oldest unread record, by its timestamp."""
+    """A group's lag in seconds: `waiting_s` is the age of its oldest unread record, by the record's timestamp."""
 
     name: str
     waiting_s: float | None
@@ -57,7 +60,7 @@ class GroupMember:
 
 @dataclass(frozen=True, slots=True)
 class GroupPosition:
-    """A group in one partition. Without a leader, `start`, `end` and `lag` are null."""
+    """A group's committed offset and lag in one partition. Without a leader, `start`, `end` and `lag` are null."""
 
     topic: str
     partition: int
@@ -70,7 +73,10 @@ class GroupPosition:
 
 @dataclass(frozen=True, slots=True)
 class GroupDetails:
-    """`lags` are records over time. `lags_s` are the ages of the oldest unread record, since the first request."""
+    """A consumer group with its members, its positions and its lag history.
+
+    `lags` is the lag in records over time. `lags_s` has the ages of the oldest unread record, since the first request.
+    """
 
     name: str
     type: str
@@ -86,7 +92,10 @@ class GroupDetails:
 
 @dataclass(frozen=True, slots=True)
 class FoundPosition(GroupPosition):
-    """`stable_end` is where the first open transaction begins. Times are seconds before now."""
+    """A group's position in a partition that a finding is about.
+
+    `stable_end` is where the first open transaction begins. Times are seconds before now.
+    """
 
     stable_end: Int64 | None
     waiting_s: float | None
@@ -95,7 +104,7 @@ class FoundPosition(GroupPosition):
 
 @dataclass(frozen=True, slots=True)
 class GroupFinding(ShownFinding):
-    """It is about `partition_count` partitions, of which `partitions` has those with most lag."""
+    """A finding about a group. It concerns `partition_count` partitions, of which `partitions` has those with the most lag."""
 
     partition_count: int
     partitions: Sequence[FoundPosition]
@@ -103,7 +112,10 @@ class GroupFinding(ShownFinding):
 
 @dataclass(frozen=True, slots=True)
 class GroupExplanation:
-    """The most important finding comes first. `waiting_s` is the age of the oldest unread record, by its timestamp."""
+    """The diagnosis of a group's lag, with the most important finding first.
+
+    `waiting_s` is the age of the oldest unread record, by its timestamp.
+    """
 
     findings: Sequence[GroupFinding]
     waiting_s: float | None

@@ -21,21 +21,21 @@ Number = Annotated[int, Field(ge=0, le=2**31 - 1)]
 
 
 class ResetTarget(Body):
-    """Without numbers, all partitions of the topic."""
+    """A topic whose offsets are to be reset. Without `partitions`, all of its partitions are reset."""
 
     topic: Name
     partitions: Annotated[tuple[Number, ...], Field(max_length=PARTITIONS_MAX)] = ()
 
 
 class ResetWish(Body):
-    """Without targets, all partitions in which the group has committed an offset."""
+    """A request to preview an offset reset. Without `targets`, it covers all partitions in which the group has committed."""
 
     to: Annotated[str, Field(max_length=100, description="earliest, latest, an offset, +N, -N, an age such as 2h, or a time")]
     targets: Annotated[tuple[ResetTarget, ...], Field(max_length=1000)] = ()
 
 
 class NewOffset(Body):
-    """`committed` is the offset that the preview has shown."""
+    """The new offset of one partition. `committed` is the offset that the preview has shown."""
 
     topic: Name
     partition: Number
@@ -44,6 +44,8 @@ class NewOffset(Body):
 
 
 class Reset(Body):
+    """The offsets to commit, as a preview has computed them."""
+
     offsets: Annotated[list[NewOffset], Field(min_length=1, max_length=PARTITIONS_MAX)]
 
 
@@ -59,7 +61,10 @@ class PlannedOffset:
 
 @dataclass(frozen=True, slots=True)
 class ResetPreview:
-    """`repeated` counts the records that the group would read again, `skipped` those that it would never read."""
+    """The offsets that a reset would commit.
+
+    `repeated` counts the records that the group would read again, `skipped` those that it would never read.
+    """
 
     offsets: Sequence[PlannedOffset]
     repeated: Int64

@@ -33,7 +33,10 @@ class RecordTopic:
 
 @dataclass(frozen=True, slots=True)
 class RecordLogs:
-    """`count` adds up the committed offsets, of which some may have no record. `start` is the least, `end` is behind the last."""
+    """The range of committed offsets in a topic or a partition.
+
+    `count` adds up the offsets, of which some may have no record. `start` is the lowest, and `end` is after the highest.
+    """
 
     partitions: int
     count: Int64
@@ -44,7 +47,7 @@ class RecordLogs:
 
 
 class PageRequest(Source):
-    """Without `cursor` and `position`, the page is at the end of the topic, or at its start."""
+    """A request for a page of records. Without `cursor` and `position`, the page is at the end of the topic, or at its start."""
 
     is_backward: bool = True
     position: GoalText = ""
@@ -55,7 +58,7 @@ class PageRequest(Source):
 
 @dataclass(frozen=True, slots=True)
 class RecordPage:
-    """The records are in the direction of reading. Read backward from the cursor `older`, and forward from `newer`."""
+    """A page of records, in the direction of reading. Continue backward from the cursor `older`, and forward from `newer`."""
 
     records: list[ShownRecord]
     older: str
@@ -73,13 +76,13 @@ class OneRecord:
 
 @router.get("/records/topics")
 def record_topics(viewer: Viewing) -> list[RecordTopic]:
-    """The topics that the user may describe."""
+    """List the topics that the user may describe, with their numbers of partitions."""
     return [RecordTopic(name, len(topic.partitions)) for name, topic in viewer.admin.topics.all().items()]
 
 
 @router.get("/records/logs")
 def record_logs(viewer: Viewing, topic: Name, partition: Number | None = None) -> RecordLogs:
-    """How many offsets can be read in a topic, or in one of its partitions."""
+    """Count the offsets that can be read in a topic, or in one of its partitions."""
     logs = logs_of(viewer, Source(topic=topic, partition=partition))
     found = logs.spans.values()
     count, start, end = sum(one.count for one in found), min(one.start for one in found), max(one.end for one in found)
@@ -90,7 +93,7 @@ def record_logs(viewer: Viewing, topic: Name, partition: Number | None = None) -
 @router.post("/records/page")
 @changes_nothing
 def record_page(viewer: Viewing, request: PageRequest) -> RecordPage:
-    """Some committed records: the partitions are merged by time, and long keys and values are cut."""
+    """Read a page of committed records. The partitions are merged by time, and long keys and values are truncated."""
     logs, decoder = logs_of(viewer, request), request.decoder(viewer)
     wanted = onward(viewer, logs.spans, request.position, request.cursor, is_backward=request.is_backward)
     with reader_of(viewer) as reader:
@@ -118,7 +121,7 @@ def one_record(
     key_decoder: Choice = "auto",
     value_decoder: Choice = "auto",
 ) -> OneRecord:
-    """One record, with up to 256 KiB of its key and of its value."""
+    """Read one record, with up to 256 KiB of its key and of its value."""
     decoder = decoder_of(viewer, decode, key=key_decoder, value=value_decoder)
     return OneRecord(show(_read(viewer, topic, partition, offset), decoder, IN_FULL), notes_of(decoder))
 
@@ -127,7 +130,7 @@ def one_record(
 def record_bytes(
     viewer: Viewing, topic: Name, partition: Number, offset: Int64, part: Literal["key", "value"] = "value"
 ) -> StreamingResponse:
-    """The stored bytes of a record's key or value, as a file."""
+    """Download the stored bytes of a record's key or value as a file."""
 
     def chunks() -> Generator[bytes, None, None]:
         message = _read(viewer, topic, partition, offset)
@@ -152,7 +155,10 @@ def _read(viewer: Viewer, topic: str, partition: int, offset: int) -> Message:
 
 
 def _hidden(viewer: Viewer, logs: Spans) -> list[str]:
-    """The end is requested before the last stable offset, so that new records do not look like an open transaction."""
+    """Return a note on how many offsets an open transaction hides, if any.
+
+    The end is requested before the last stable offset, so that new records do not look like an open transaction.
+    """
     ends, _ = partly(lambda: viewer.admin.topics.offsets(logs, LATEST))
     later = [place for place, end in ends.items() if (end or 0) > logs[place].end]
     stable, _ = partly(lambda: viewer.admin.topics.offsets(later, LATEST, committed=True))

@@ -18,7 +18,10 @@ ESCAPES = {code: f"\\x{code:02x}" for code in range(32) if chr(code) not in "\t\
 
 
 class ChosenDecoder(LenientDecoder):
-    """With "auto", internal topics are decoded by their format, and others by the registry. What does not fit stays as stored."""
+    """A decoder that applies the user's choice for keys and for values.
+
+    With "auto", internal topics are decoded by their format, and others by the registry. What does not fit stays as stored.
+    """
 
     def __init__(self, registry: Callable[[], Registry], choices: Mapping[Part, Choice]) -> None:
         super().__init__(registry)
@@ -41,7 +44,7 @@ class ChosenDecoder(LenientDecoder):
             return shown(content, size_max, problem=str(error))
 
     def _own(self, message: Message, part: Part) -> bytes | None:
-        """The content, unless it is left to the registry."""
+        """Return the key or value if this class converts it, or None if it is left to the registry's decoder."""
         if self._choices[part] == "auto" and message.topic() not in CODECS:
             return None
         return message.key() if part == KEY else message.value()

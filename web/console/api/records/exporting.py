@@ -20,14 +20,17 @@ CHUNK_BYTES, CHUNK_S = 256 << 10, 0.25
 
 
 class ExportRequest(Ranged):
-    """JSON lines have the stored bytes. CSV is decoded, and has an apostrophe before what a spreadsheet would compute."""
+    """A request to download records as JSON lines or CSV.
+
+    JSON lines have the stored bytes. CSV is decoded, and has an apostrophe before what a spreadsheet would compute.
+    """
 
     format: Literal["jsonl", "csv"] = "jsonl"
 
 
 @router.get("/records/export", response_class=StreamingResponse)
 def export_records(viewer: Viewing, request: Annotated[ExportRequest, Query()]) -> StreamingResponse:
-    """The committed records that match, as a file; after an error, its last line says so and the connection breaks."""
+    """Download the matching committed records as a file. After an error, its last line says so and the connection breaks."""
     decoder, wanted, is_csv = request.decoder(viewer), request.spans(viewer), request.format == "csv"
     accepts = request.accepts(decoder)
 

@@ -10,7 +10,7 @@ CONTAINER = msgspec.json.Decoder(dict[str, Raw] | list[Raw])
 
 
 def fields_of(value: bytes | None, paths: Sequence[str]) -> list[bytes | None]:
-    """The JSON at each path, such as customer.city or items.0.price; None where there is none."""
+    """Return the JSON text at each path of a value, such as customer.city or items.0.price; None for a missing path."""
     members = _members((value or b"").removeprefix(BOM_UTF8))
     return [_field(members, path) for path in paths]
 
@@ -23,6 +23,7 @@ def _field(members: Mapping[str, Raw], path: str) -> bytes | None:
 
 
 def _members(text: bytes | Raw) -> Mapping[str, Raw]:
+    """Return the members of a JSON object, or the items of an array by index. Empty for anything else."""
     try:
         found = CONTAINER.decode(text)
     except (msgspec.DecodeError, UnicodeError, RecursionError):

@@ -21,7 +21,7 @@ KEY_FIELDS = ("group_id", "transactional_id", "member_id", "topic", "partition",
 
 
 def internal_json(topic: str, key: bytes, value: bytes | None) -> tuple[bytes, bytes]:
-    """The key and the value. Raises ValueError."""
+    """Decode a record of an internal topic, and return its key and its value as JSON. Raises ValueError."""
     try:
         record = CODECS[topic](key, value)
     except CorruptRecord as error:
@@ -36,6 +36,7 @@ def internal_json(topic: str, key: bytes, value: bytes | None) -> tuple[bytes, b
 
 
 def _plain(value: Any, name: str = "") -> Any:
+    """Convert a decoded record, or its field `name`, to values that JSON can represent."""
     if is_dataclass(value):
         value = {one.name: getattr(value, one.name) for one in fields(value)}
     elif isinstance(value, msgspec.Struct):

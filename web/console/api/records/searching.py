@@ -26,11 +26,13 @@ TAIL = {"fetch.wait.max.ms": 500}  # an idle tail must cost the nodes little
 
 
 class TailRequest(Filtered):
+    """A request to follow the new records that match a filter."""
+
     columns: Columns = ()
 
 
 class SearchRequest(TailRequest):
-    """A search ends after `matches_max` matches, or where the topic ended when the search began."""
+    """A request to search a topic. It ends after `matches_max` matches, or where the topic ended when the search began."""
 
     is_backward: bool = True
     position: GoalText = ""
@@ -40,7 +42,9 @@ class SearchRequest(TailRequest):
 
 @dataclass(frozen=True, slots=True)
 class SearchProgress:
-    """`records` are the matches since the last line. `done` and `total` are offsets. A search from `cursor` continues this one.
+    """One progress line of a search.
+
+    `records` are the matches since the last line. `done` and `total` are offsets. A search from `cursor` continues this one.
 
     A stream whose last line lacks `is_over` is broken. `is_complete`: all offsets of all partitions are searched.
     """
@@ -58,7 +62,10 @@ class SearchProgress:
 
 @dataclass(frozen=True, slots=True)
 class TailProgress:
-    """`records` are the newest matches since the last line, the oldest first. `read` and `skipped` count from the start."""
+    """One line of a live tail.
+
+    `records` are the newest matches since the last line, the oldest first. `read` and `skipped` count from the start.
+    """
 
     records: list[ShownRecord]
     read: Int64

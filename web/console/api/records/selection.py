@@ -1,4 +1,4 @@
-"""Which records a request means."""
+"""Resolves the topic, positions, cursors and filters of a request to ranges of offsets and readers."""
 
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
@@ -45,7 +45,10 @@ OFFSET_MAX = 2**63 - 1
 
 
 class Source(Body):
-    """Without `partition`, all of them. Without `decode`, keys and values stay as they are stored."""
+    """The topic to read, and how to decode its records.
+
+    Without `partition`, all partitions are read. Without `decode`, keys and values stay as they are stored.
+    """
 
     topic: Name
     partition: Number | None = None
@@ -58,7 +61,9 @@ class Source(Body):
 
 
 class Filtered(Source):
-    """Plain `text` ignores letter case; with `is_regex` it is in the syntax of RE2. A header counts as NAME=VALUE.
+    """A topic to read, with a filter for its records.
+
+    Plain `text` ignores letter case; with `is_regex` it is in the syntax of RE2. A header counts as NAME=VALUE.
 
     `jsonpath` (RFC 9535) must select something in the value. It can also be a condition: $.price > 10.
     """
@@ -69,11 +74,12 @@ class Filtered(Source):
     jsonpath: Annotated[str, Field(max_length=2_000)] = ""
 
     def accepts(self, decoder: LenientDecoder) -> Accepts | None:
+        """Return the predicate that applies the filter to a record, or None if there is no filter."""
         return matcher(decoder, text=self.text, part=self.part, is_regex=self.is_regex, jsonpath=self.jsonpath)
 
 
 class Ranged(Filtered):
-    """From `start` to before `end`. All partitions must have a leader."""
+    """A filtered range of a topic's records, from `start` up to but excluding `end`. All partitions must have a leader."""
 
     start: GoalText = ""
     end: GoalText = ""
@@ -88,7 +94,7 @@ class Ranged(Filtered):
 
 @dataclass(frozen=True, slots=True)
 class Logs:
-    """The committed offsets of the partitions that respond. `notes` says which are missing."""
+    """The committed offset ranges of the partitions that respond, and the partitions that do not."""
 
     spans: Spans
     missing: list[TopicPartition]
@@ -99,12 +105,16 @@ class Logs:
         return [f"the records of these partitions are missing, because no leader responds: {numbers}"] if numbers else []
 
     def unmoved(self, cursor: str, *, is_backward: bool) -> str:
-        """The rest of the next cursor: a missing partition stays where it was, so that it is read when it has a leader again."""
+        """Return the suffix of the next cursor for the missing partitions.
+
+        Each keeps its offset, so that it is read when it has a leader again.
+        """
         offsets, default = _offsets(cursor), OFFSET_MAX if is_backward and not cursor else 0
         return "".join(f",{place.partition}:{offsets.get(place.partition, default)}" for place in self.missing)
 
 
 def logs_of(viewer: Viewer, source: Source) -> Logs:
+    """Read the committed offset ranges of the source's partitions. Raises AdminError if none responds."""
     topic = viewer.admin.topics.describe(source.topic)
     places = topic.places(() if source.partition is None else [source.partition])
     leaderless = {one.number for one in topic.partitions if one.leader is None}
@@ -120,7 +130,10 @@ def logs_of(viewer: Viewer, source: Source) -> Logs:
 
 
 def onward(viewer: Viewer, logs: Spans, position: str, cursor: str, *, is_backward: bool) -> Spans:
-    """What lies ahead of a cursor, or else of a position. The record at a given offset belongs to both directions."""
+    """Return the offsets that remain to be read in the given direction, from the cursor or else from the position.
+
+    The record at a position's offset belongs to both directions.
+    """
     if cursor:
         return before(logs, cursor) if is_backward else after(logs, cursor)
     if not position.strip():
@@ -133,15 +146,17 @@ def onward(viewer: Viewer, logs: Spans, position: str, cursor: str, *, is_backwa
 
 
 def before(logs: Spans, cursor: str) -> Spans:
-    """Nothing of a partition that the cursor lacks: it is newer than the cursor."""
+    """Return each log's range before the cursor. It is empty for a partition that the cursor lacks, which is newer."""
     return {place: Span(logs[place].start, offset) for place, offset in _within(logs, cursor).items()}
 
 
 def after(logs: Spans, cursor: str) -> Spans:
+    """Return each log's range from the cursor to its end."""
     return {place: Span(offset, logs[place].end) for place, offset in _within(logs, cursor).items()}
 
 
 def _within(logs: Spans, cursor: str) -> dict[TopicPartition, int]:
+    """Return the cursor's offset for each partition, clamped to the log's range."""
     offsets = _offsets(cursor)
     return {place: max(log.start, min(log.end, offsets.get(place.partition, 0))) for place, log in logs.items()}
 
@@ -151,21 +166,24 @@ def _offsets(cursor: str) -> dict[int, int]:
 
 
 def starts_of(some: Spans) -> str:
+    """Return a cursor with the start offset of each range."""
     return ",".join(f"{place.partition}:{span.start}" for place, span in some.items())
 
 
 def ends_of(some: Spans) -> str:
+    """Return a cursor with the end offset of each range."""
     return ",".join(f"{place.partition}:{span.end}" for place, span in some.items())
 
 
 def goal_of(position: str, default: Goal) -> Goal:
+    """Parse a position that the user has entered: an offset, an age or a time. A blank one means `default`."""
     if not position.isascii():
         raise InvalidInput(f"{position!r} is neither an offset, nor an age, nor a time")
     return goal(position.strip()) if position.strip() else default
 
 
 def _refuse_unix_time(wanted: Goal, logs: Callable[[], Spans]) -> None:
-    """As an offset, a time in seconds or milliseconds would silently mean the end."""
+    """Raise InvalidInput if an offset looks like a Unix time, which would otherwise silently mean the end of the log."""
     number = wanted.offset if isinstance(wanted, Exactly) else 0
     if (per_second := UNIX_TIME_UNITS.get(len(str(number)))) and number > 2 * max(log.end for log in logs().values()):
         time = datetime.fromtimestamp(number / per_second, UTC).isoformat(timespec="milliseconds")
@@ -188,7 +206,10 @@ def reader_of(viewer: Viewer, settings: Mapping[str, Any] | None = None) -> Iter
 
 @contextmanager
 def gapless_reader_of(viewer: Viewer, topic: str) -> Iterator[Reader]:
-    """For an export or a replay. Raises AdminError at a gap, and at the end if the topic was created again meanwhile."""
+    """Provide a reader that fails rather than skip records, for an export or a replay.
+
+    Raises AdminError at a gap, and at the end if the topic was created again meanwhile.
+    """
     topic_id = viewer.admin.topics.describe(topic).id
     with reader_of(viewer, NO_GAPS) as reader:
         yield reader
@@ -196,7 +217,7 @@ def gapless_reader_of(viewer: Viewer, topic: str) -> Iterator[Reader]:
 
 
 def all_matches(search: Search[Message], decoder: LenientDecoder, *, is_filtered: bool) -> Iterator[list[Message]]:
-    """For an export or a replay, which must not silently lack the records that a filter could not decode."""
+    """Yield all matches of a search in batches. Raises Unavailable if a filter could miss records that cannot be decoded."""
     for batch in search.forward():
         if is_filtered and decoder.problem:
             raise Unavailable(f"the filter would miss records, because {decoder.problem}")

@@ -40,7 +40,10 @@ class NewHeader(Body):
 
 
 class NewRecord(Body):
-    """A `value` of null is a tombstone. With `has_schema`, the latest schemas of TOPIC-value and TOPIC-key encode JSON."""
+    """A record to produce.
+
+    A `value` of null is a tombstone. With `has_schema`, the latest schemas of TOPIC-value and TOPIC-key encode JSON.
+    """
 
     topic: Name
     partition: Number | None = None
@@ -60,21 +63,24 @@ class StoredAt:
 
 @dataclass(frozen=True, slots=True)
 class Produced:
-    """A tombstone goes to each partition that has its key."""
+    """The partitions and offsets at which a record was stored. A tombstone goes to each partition that has its key."""
 
     places: list[StoredAt]
     notes: list[str]
 
 
 class CountRequest(Ranged):
-    """With `target`, that topic must exist."""
+    """A request to count the matching records of a range. If `target` is given, that topic must exist."""
 
     target: Name | None = None
 
 
 @dataclass(frozen=True, slots=True)
 class Counted:
-    """`matches` were found in `done` of `total` offsets. A replay with `since` and `until` has the same offsets."""
+    """The result of counting matching records.
+
+    `matches` were found in `done` of `total` offsets. A replay with this `since` and `until` covers the same offsets.
+    """
 
     matches: Int64
     done: Int64
@@ -86,7 +92,10 @@ class Counted:
 
 
 class ReplayRequest(Ranged):
-    """The records get the present time, unless `keeps_times`: retention may delete records with old times at once."""
+    """A request to copy matching records to the topic `target`.
+
+    The records get the current time, unless `keeps_times` is set: retention may delete records with old times at once.
+    """
 
     target: Name
     keeps_times: bool = False
@@ -94,7 +103,10 @@ class ReplayRequest(Ranged):
     until: Cursor = ""
 
     def offsets(self, viewer: Viewer) -> Spans:
-        """The cursors replace the positions: an age or a shift would mean other records than in the preview."""
+        """Return the offset ranges to replay.
+
+        The cursors override the positions: an age or a shift would select other records than in the preview.
+        """
         ranged = self.model_copy(update={"start": "" if self.since else self.start, "end": "" if self.until else self.end})
         found = after(ranged.spans(viewer), self.since) if self.since else ranged.spans(viewer)
         return before(found, self.until) if self.until else found
@@ -102,7 +114,10 @@ class ReplayRequest(Ranged):
 
 @dataclass(frozen=True, slots=True)
 class ReplayProgress:
-    """`stored` records are acknowledged. `done` and `total` are offsets. A stream whose last line lacks `is_over` is broken."""
+    """One progress line of a replay.
+
+    `stored` records are acknowledged. `done` and `total` are offsets. A stream whose last line lacks `is_over` is broken.
+    """
 
     stored: Int64
     done: Int64
@@ -128,7 +143,7 @@ def produce_record(viewer: Viewing, request: NewRecord) -> Produced:
 @router.post("/records/count")
 @changes_nothing
 def count_records(viewer: Viewing, request: CountRequest) -> Counted:
-    """The preview of an export or a replay: count the matches for at most two seconds."""
+    """Count the matching records for at most two seconds, as the preview of an export or a replay."""
     decoder, wanted, first = request.decoder(viewer), request.spans(viewer), list[ShownRecord]()
     accepts, notes = request.accepts(decoder), _warnings(viewer, request.topic, request.target)
     deadline_s = time.monotonic() + PREVIEW_S

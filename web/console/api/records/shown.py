@@ -15,7 +15,7 @@ from .fields import fields_of
 
 @dataclass(frozen=True, slots=True)
 class Limits:
-    """Bytes of a key or a value, bytes of a header's name or value, and the number of headers."""
+    """How much of a record is shown: bytes of a key or a value, bytes of a header's name or value, and the number of headers."""
 
     content: int
     header: int
@@ -34,7 +34,10 @@ class ShownHeader:
 
 @dataclass(frozen=True, slots=True)
 class ShownRecord:
-    """A `value` of null is a tombstone. `header_count` is null if the name of a header is not UTF-8: then none can be read."""
+    """A record, decoded and truncated for display.
+
+    A `value` of null is a tombstone. `header_count` is null if the name of a header is not UTF-8: then none can be read.
+    """
 
     partition: int
     offset: Int64
@@ -53,7 +56,7 @@ def show(
     hides: Callable[[str], bool] | None = None,
     columns: Sequence[str] = (),
 ) -> ShownRecord:
-    """`hides` selects headers by name that are left out."""
+    """Decode and truncate a record for display. Headers whose names `hides` accepts are left out."""
     found = headers_or_mark(message) or ()
     if hides is not None and found is not UNREADABLE:
         found = [one for one in found if not hides(one[0])]

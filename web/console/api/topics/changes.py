@@ -22,7 +22,7 @@ SETTINGS_MAX = 200
 
 
 class NewTopic(Body):
-    """The cluster has defaults for the numbers."""
+    """A topic to create. Without `partitions` or `replication_factor`, the cluster's defaults apply."""
 
     name: Name
     partitions: Count | None = None
@@ -31,20 +31,23 @@ class NewTopic(Body):
 
 
 class SettingChanges(Body):
-    """Null resets a setting to its default. Other settings do not change."""
+    """Changes to the settings of a topic. Null resets a setting to its default. Other settings do not change."""
 
     settings: Annotated[dict[Name, Value | None], Field(min_length=1, max_length=SETTINGS_MAX)]
 
 
 class MorePartitions(Body):
-    """`count` is the new number of all partitions."""
+    """A request to add partitions. `count` is the new total."""
 
     count: Count
 
 
 @dataclass(frozen=True, slots=True)
 class TopicSetting:
-    """`inherited` is the value that applies without one of the topic's or node's own, if the cluster reports it."""
+    """One setting of a topic or a node, with its source.
+
+    `inherited` is the value that applies without one of the topic's or node's own, if the cluster reports it.
+    """
 
     name: str
     value: str | None
@@ -56,7 +59,7 @@ class TopicSetting:
 
 @dataclass(frozen=True, slots=True)
 class TopicShape:
-    """A topic after its creation or after an increase of its partitions."""
+    """The partition count and replication factor of a topic after its creation or growth, with warnings."""
 
     partitions: int | None
     replication_factor: int | None
@@ -78,7 +81,7 @@ class SettingsPreview:
 
 @dataclass(frozen=True, slots=True)
 class TopicRemoval:
-    """`records` are those of the partitions that have a leader."""
+    """What the deletion of a topic would delete. `records` counts only the partitions that have a leader."""
 
     id: str
     partitions: int

@@ -26,7 +26,10 @@ class WaitingRecord:
 
 @dataclass(frozen=True, slots=True)
 class WaitingRecords:
-    """`records` are the next ones. `problem` says why they are missing."""
+    """The count and size of a topic's delayed records, and the next ones that are due.
+
+    `problem` says why `records` is missing.
+    """
 
     waiting: Int64
     bytes: Int64
@@ -36,7 +39,7 @@ class WaitingRecords:
 
 @router.get("/topic/delays")
 def list_delayed(viewer: Viewing, name: Name) -> WaitingRecords:
-    """How many delayed records wait, and the next hundred."""
+    """Count the delayed records that wait in a topic, and list the next hundred."""
     counts, problem, found = viewer.admin.delays.counts(name), None, []
     try:
         found = viewer.admin.delays.records(name, limit=SHOWN_MAX)

@@ -20,7 +20,10 @@ router = APIRouter()
 
 @dataclass(frozen=True, slots=True)
 class TopicRow:
-    """`rate` is in records/s, and null until it is measured. `trend` has the last rates, the oldest first."""
+    """A topic in the list of topics.
+
+    `rate` is in records/s, and null until it is measured. `trend` has the last rates, the oldest first.
+    """
 
     name: str
     is_internal: bool
@@ -35,7 +38,7 @@ class TopicRow:
 
 @dataclass(frozen=True, slots=True)
 class TopicSize:
-    """`bytes` counts one replica of each partition, `disk_bytes` all replicas."""
+    """The size of a topic on disk. `bytes` counts one replica of each partition, `disk_bytes` all replicas."""
 
     topic: str
     bytes: Int64
@@ -44,7 +47,7 @@ class TopicSize:
 
 @dataclass(frozen=True, slots=True)
 class TopicReader:
-    """A group in one topic. `members` counts those that own partitions of this topic."""
+    """A group that reads a topic, with its lag there. `members` counts those that own partitions of this topic."""
 
     topic: str
     group: str
@@ -55,7 +58,7 @@ class TopicReader:
 
 @dataclass(frozen=True, slots=True)
 class TopicDetails:
-    """`rates` are records/s over time."""
+    """A topic with its id, its summary, and its rates in records/s over time."""
 
     id: str
     summary: TopicRow
@@ -64,7 +67,7 @@ class TopicDetails:
 
 @dataclass(frozen=True, slots=True)
 class PartitionList:
-    """`total` counts all partitions of the topic, also those beyond a limit."""
+    """The leaders and replicas of a topic's partitions. `total` counts all partitions of the topic, also those beyond a limit."""
 
     partitions: Sequence[Partition]
     total: int
@@ -72,7 +75,10 @@ class PartitionList:
 
 @dataclass(frozen=True, slots=True)
 class PartitionLog:
-    """What is not known is null. `records` is the number of offsets, of which compaction may have removed some."""
+    """The offsets, size and rate of one partition.
+
+    Unknown values are null. `records` is the number of offsets, of which compaction may have removed some.
+    """
 
     number: int
     start: Int64 | None
@@ -84,7 +90,10 @@ class PartitionLog:
 
 @dataclass(frozen=True, slots=True)
 class TopicLogs:
-    """The sums are those of the partitions that respond. Without sizes, `sizes_problem` says why."""
+    """The offsets and sizes of a topic's partitions, with their sums.
+
+    The sums cover the partitions that respond. If sizes are missing, `sizes_problem` says why.
+    """
 
     records: Int64
     bytes: Int64 | None

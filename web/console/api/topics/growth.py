@@ -20,7 +20,7 @@ FINISH = "No group gets a new partition until you finish the growth on the topic
 
 @dataclass(frozen=True, slots=True)
 class WaitingGroup:
-    """It must read `records` more before it gets all `partitions`."""
+    """A group that must read `records` more records before it gets all the new `partitions`."""
 
     group: str
     partitions: Sequence[int]
@@ -29,7 +29,7 @@ class WaitingGroup:
 
 @dataclass(frozen=True, slots=True)
 class TopicGrowth:
-    """While it `is_open`, no group gets a new partition."""
+    """The state of a topic's growth in order, and the groups that wait for it. While `is_open`, no group gets a new partition."""
 
     is_open: bool
     groups: Sequence[WaitingGroup]

@@ -34,7 +34,10 @@ class PartitionShare:
 
 @dataclass(frozen=True, slots=True)
 class Spread:
-    """Shares are between 0 and 1; one above `hot_limit` is hot. `proposed` names the `fields` that would be better keys."""
+    """The distribution of a topic's records over partitions and keys.
+
+    Shares are between 0 and 1; one above `hot_limit` is hot. `proposed` names the `fields` that would be better keys.
+    """
 
     records: Int64
     sampled: int
@@ -81,6 +84,6 @@ def examine_spread(
 
 
 def _short(text: str, most: int = TEXT_MAX) -> str:
-    """The beginning and the end of a long text. JSON in a record can have half of a surrogate pair, which UTF-8 cannot."""
+    """Shorten a long text to its beginning and end. Unpaired surrogates, which JSON allows but UTF-8 does not, are escaped."""
     shown = text if len(text) <= most else f"{text[: most // 2]}…{text[-most // 2 :]}"
     return shown.encode(errors="backslashreplace").decode()
