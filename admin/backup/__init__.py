@@ -1,4 +1,4 @@
-"""Backups: topics as files, and back into a cluster. See `Creation` in create.py, `check` in verify.py, and restore.py.
+"""Backup of topics to files, and their restore into a cluster. See `Creation` in create.py, `check` in verify.py, and restore.py.
 
 Change here: the format of backups; what is restored (the table in steps.py).
 """

@@ -36,17 +36,18 @@ class DamagedFile(AdminError):
 
 @dataclass(frozen=True, slots=True)
 class Summary:
-    """What the head of a block says, and where its payload is."""
+    """The header of one block of records, with the block's position in its file."""
 
-    count: int
-    first: int
-    last: int
+    count: int  # of records
+    first: int  # offset of the first record
+    last: int  # offset of the last record
     newest_ms: int
     position: int  # of the block in its file
     size: int  # of its payload
 
 
 def encode(block: Block) -> bytes:
+    """Serialize a block for a data file: its header with a checksum, then the compressed records."""
     columns = [block.offsets, block.times_ms, block.keys, block.values, block.headers]
     payload = bytes(cramjam.zstd.compress(msgpack.packb(columns, unicode_errors="surrogateescape"), level=COMPRESSION_LEVEL))
     summary = SUMMARY.pack(len(block), block.offsets[0], block.offsets[-1], max(block.times_ms))
@@ -54,7 +55,7 @@ def encode(block: Block) -> bytes:
 
 
 def summaries(path: Place, size: int) -> Iterator[Summary]:
-    """The blocks in the first `size` bytes of a file, without reading their records. Raises DamagedFile."""
+    """Yield the header of each block in the first `size` bytes of a file, without reading records. Raises DamagedFile."""
     with _opened(path, size) as file:
         position = len(MAGIC)
         while position < size:
@@ -64,13 +65,13 @@ def summaries(path: Place, size: int) -> Iterator[Summary]:
 
 
 def read_block(path: Place, partition: int, summary: Summary) -> Block:
-    """One block, checked. Raises DamagedFile."""
+    """Read the block that `summary` describes, and verify its checksum. Raises DamagedFile."""
     with path.open("rb") as file:
         return _read(file, path, partition, summary.position, summary.position + HEAD_SIZE + summary.size)
 
 
 def blocks(path: Place, partition: int, size: int) -> Iterator[Block]:
-    """All blocks in the first `size` bytes of a file, checked. Raises DamagedFile."""
+    """Yield all blocks in the first `size` bytes of a file, and verify their checksums. Raises DamagedFile."""
     with _opened(path, size) as file:
         position = len(MAGIC)
         while position < size:
@@ -79,6 +80,7 @@ def blocks(path: Place, partition: int, size: int) -> Iterator[Block]:
 
 
 def _opened(path: Place, size: int) -> BinaryIO:
+    """Open a data file, and check that it has the magic bytes and at least `size` bytes. Raises DamagedFile."""
     try:
         file = path.open("rb")
     except FileNotFoundError:
@@ -94,6 +96,7 @@ def _opened(path: Place, size: int) -> BinaryIO:
 
 
 def _head(file: BinaryIO, path: Place, position: int, end: int) -> tuple[Summary, int]:
+    """Read the header of the block at `position`, and return it with the stored checksum. Raises DamagedFile."""
     file.seek(position)
     head = file.read(HEAD_SIZE)
     if len(head) < HEAD_SIZE:
@@ -106,6 +109,7 @@ def _head(file: BinaryIO, path: Place, position: int, end: int) -> tuple[Summary
 
 
 def _read(file: BinaryIO, path: Place, partition: int, position: int, end: int) -> Block:
+    """Read, verify and decompress the block at `position`. Raises DamagedFile."""
     found, checksum = _head(file, path, position, end)
     file.seek(position + FRAME.size)
     content = file.read(SUMMARY.size + found.size)

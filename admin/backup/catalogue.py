@@ -51,19 +51,19 @@ Values = dict[str, str | None]  # settings by name; None if the cluster hides th
 
 @dataclass(frozen=True, slots=True)
 class DataFile:
-    """A file of one partition. Only its first `size` bytes count."""
+    """One file with records of a partition, as the catalogue lists it. Only its first `size` bytes count."""
 
     name: str
     size: int
     records: int
-    first: int  # offset
-    last: int
-    newest_ms: int
+    first: int  # offset of the first record
+    last: int  # offset of the last record
+    newest_ms: int  # the latest timestamp of its records
 
 
 @dataclass(slots=True)
 class PartitionCopy:
-    """The records of one partition, in the order of their offsets."""
+    """The backed-up records of one partition: its files in offset order, and where the next run continues."""
 
     next: int = 0  # offset at which the next run continues
     epoch: int | None = None  # of the leader that wrote the offset before `next`; unknown if that is no record
@@ -80,7 +80,10 @@ class PartitionCopy:
 
 @dataclass(slots=True)
 class TopicCopy:
-    """One topic. `settings` are those that differ from the cluster's defaults."""
+    """The backup of one topic: its settings, and the copy of each partition.
+
+    `settings` are those that differ from the cluster's defaults.
+    """
 
     name: str
     id: str
@@ -101,12 +104,13 @@ class TopicCopy:
 
     @property
     def earlier_size(self) -> int:
+        """The bytes that the earlier copies of a compacted topic take."""
         return sum(file.size for partition in self.partitions.values() for one in partition.earlier for file in one.files)
 
 
 @dataclass(slots=True)
 class Backup:
-    """What is not about one topic."""
+    """The cluster-wide part of a backup (`backup.json`): topic names, group offsets, ACLs, quotas and users."""
 
     cluster_id: str
     topics: list[str] = field(default_factory=list)
@@ -120,7 +124,10 @@ class Backup:
 
 @dataclass(slots=True)
 class Settings:
-    """A document of its own, because version 0.2 cannot read the others if they have more fields."""
+    """The contents of `settings.json`: dynamic settings, offset metadata, share groups, tenants and subscriptions.
+
+    They are a separate document because version 0.2 cannot read the other documents if these have more fields.
+    """
 
     resources: dict[str, dict[str, Values]] = field(default_factory=dict)  # kind -> name -> values; broker "" is all brokers
     inherited: dict[str, dict[str, str]] = field(default_factory=dict)  # topic -> the defaults that decide its retention
@@ -137,7 +144,7 @@ class DiskError(AdminError):
 
 
 class Catalogue:
-    """The documents of one directory, or of one prefix in an object store."""
+    """Reads and writes the JSON documents that describe a backup, in a directory or under a prefix of an object store."""
 
     def __init__(self, root: Place) -> None:
         self.root = root
@@ -146,7 +153,10 @@ class Catalogue:
         return self.root / TOPICS / topic
 
     def refuse_shared_folder(self, topic: str, other: str) -> None:
-        """Raises AdminError if the system would change the folder's name, or confuse it with that of the other topic."""
+        """Check that the topic can have a folder of its own in the backup.
+
+        Raises AdminError if the system would change the folder's name, or confuse it with that of the other topic.
+        """
         if isinstance(folder := self.folder(topic), Path) and not is_kept_name(folder):
             raise AdminError("this system has no folder with such a name; use an object store, or another system")
         if other != topic and isinstance(self.root, Path) and self.root.is_dir():
@@ -155,7 +165,7 @@ class Catalogue:
                     raise AdminError(f"this file system cannot tell the name from that of topic {other}; use another directory")
 
     def load(self) -> Backup:
-        """Raises AdminError if there is no backup, and DamagedFile."""
+        """Read the main document, `backup.json`. Raises AdminError if there is no backup, and DamagedFile."""
         path = self.root / BACKUP
         if not path.exists():
             raise AdminError(f"{self.root} contains no backup: there is no {path}")
@@ -171,7 +181,7 @@ class Catalogue:
         write_document(self.root / BACKUP, asdict(backup))
 
     def load_settings(self) -> Settings | None:
-        """None for a backup of version 0.2. Raises DamagedFile."""
+        """Read `settings.json`, or return None for a backup of version 0.2, which has none. Raises DamagedFile."""
         path = self.root / SETTINGS
         if not path.exists():
             return None
@@ -190,7 +200,7 @@ class Catalogue:
         write_document(self.root / SETTINGS, asdict(settings))
 
     def protect(self) -> None:
-        """Close the folders and files that version 0.2 has left readable by others. Raises DiskError."""
+        """Restrict to their owner the folders and files that version 0.2 has left readable by others. Raises DiskError."""
         if isinstance(self.root, ObjectPath):
             return
         for path in [*self.root.glob(TOPICS), *self.root.glob(f"{TOPICS}/**/*")]:
@@ -199,7 +209,7 @@ class Catalogue:
                     path.chmod(FOLDER_MODE if path.is_dir() else FILE_MODE)
 
     def load_topic(self, name: str) -> TopicCopy:
-        """Raises DamagedFile."""
+        """Read the document that describes the backup of one topic. Raises DamagedFile."""
         content = read_document(self.folder(name) / TOPIC)
         partitions = content.pop("partitions")
         found = TopicCopy(**content)
@@ -213,7 +223,7 @@ class Catalogue:
         write_document(self.folder(topic.name) / TOPIC, asdict(topic))
 
     def remove_leftovers(self, topic: TopicCopy) -> None:
-        """Bytes and files that no document mentions."""
+        """Delete the topic's data files that its document does not list, and truncate the others to their listed sizes."""
         copies = [one for partition in topic.partitions.values() for one in (*partition.earlier, partition)]
         sizes = {file.name: file.size for one in copies for file in one.files}
         folder = self.folder(topic.name)
@@ -230,12 +240,14 @@ class Catalogue:
 
 
 def _partition(content: Mapping[str, Any]) -> PartitionCopy:
+    """Build a `PartitionCopy`, with its earlier copies, from the JSON of a topic's document."""
     files = [DataFile(**file) for file in content["files"]]
     last_epoch, earlier = content.get("last_epoch", content["epoch"]), [*map(_partition, content.get("earlier", ()))]
     return PartitionCopy(content["next"], content["epoch"], files, last_epoch, content["since_ms"], earlier)
 
 
 def _by_number(found: Mapping[str, Any]) -> dict[int, Any]:
+    """Convert the keys of a JSON object to partition numbers."""
     return {int(number): one for number, one in found.items()}
 
 
@@ -244,7 +256,7 @@ def _checksum(content: Any) -> str:
 
 
 def read_document(path: Place) -> dict[str, Any]:
-    """Raises DamagedFile."""
+    """Read a JSON document of a backup, verify its checksum, and return its content. Raises DamagedFile."""
     try:
         document = json.loads(path.read_bytes())
         content: dict[str, Any] = document["content"]
@@ -259,7 +271,7 @@ def read_document(path: Place) -> dict[str, Any]:
 
 
 def write_document(path: Place, content: Mapping[str, Any]) -> None:
-    """Replaces the document in one step, so that a crash leaves the old one or the new one."""
+    """Write a JSON document with its checksum atomically, so that a crash leaves the old document or the new one."""
     plain = json.loads(json.dumps(content))  # as it is read: the keys of mappings are texts
     text = json.dumps({"crc32c": _checksum(plain), "content": plain}, indent=1)
     if isinstance(path, ObjectPath):
@@ -277,12 +289,12 @@ def write_document(path: Place, content: Mapping[str, Any]) -> None:
 
 
 def private(path: str, flags: int) -> int:
-    """For `open(..., opener=private)`: only the owner can read a new file."""
+    """Open a file so that only the owner can read it if it is new. Pass it as `open(..., opener=private)`."""
     return os.open(path, flags, FILE_MODE)
 
 
 def make_folder(path: Place) -> None:
-    """With its parents. Only the owner can open a new one."""
+    """Create a folder and its missing parents, accessible only to the owner. Does nothing for an object store."""
     if isinstance(path, Path) and not path.is_dir():
         if path.parent != path:  # otherwise it is a drive that does not exist
             make_folder(path.parent)
@@ -290,13 +302,13 @@ def make_folder(path: Place) -> None:
 
 
 def sync(path: Path) -> None:
-    """A file's content, or a directory's names, to the disk."""
+    """Sync a file's content, or a directory's entries, to disk."""
     (sync_directory if path.is_dir() else sync_path)(path)
 
 
 @contextlib.contextmanager
 def writing(path: Place) -> Iterator[None]:
-    """An error of the disk becomes one line, with what to do."""
+    """Convert an OSError in the `with` block into a DiskError that names the path and the remedy."""
     try:
         yield
     except OSError as error:
@@ -321,7 +333,10 @@ def locked(root: Place) -> Iterator[None]:
 
 
 def chosen(names: Sequence[str], patterns: Sequence[str]) -> list[str]:
-    """The names that a pattern such as `orders-*` selects, or all. Raises AdminError for a pattern that selects none."""
+    """Return the sorted names that match a pattern such as `orders-*`, or all names if there are no patterns.
+
+    Raises AdminError for a pattern that selects none.
+    """
     import fnmatch
 
     if not patterns:

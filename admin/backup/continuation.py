@@ -13,7 +13,10 @@ LOST = "the cluster has lost records. Use another directory, and keep this one"
 
 
 def next_offsets(admin: Admin, topic: TopicCopy, logs: Mapping[int, Span]) -> dict[int, int]:
-    """Of each partition that the backup has. Raises AdminError if a log does not continue the copied records."""
+    """Return the offset at which the backup continues in each partition that it already has.
+
+    Raises AdminError if a log does not continue the copied records.
+    """
     found, positions = {}, {}
     for number in sorted(topic.partitions.keys() & logs.keys()):
         copied, log = topic.partitions[number], logs[number]

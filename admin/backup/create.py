@@ -53,21 +53,24 @@ PASS_S = 10.0  # while a pass takes longer, compaction can remove what it has no
 
 @dataclass(frozen=True, slots=True)
 class Work:
-    """What one run adds for one topic."""
+    """The offset ranges that one backup run must read from one topic."""
 
     topic: TopicCopy
     wanted: dict[int, Span]
     is_compacted: bool
-    replaces: bool  # the records that the backup already has
+    replaces: bool  # the topic is copied again from its start, and the present copy becomes an earlier one
     began_ms: int
 
     @property
     def offsets(self) -> int:
+        """The number of offsets to read, in all partitions together."""
         return sum(span.end - span.start for span in self.wanted.values())
 
 
 class Creation:
-    """One run. `problems` names the topics that could not be read; the others are complete.
+    """One run of `quorumlog backup create`, which adds a cluster's new records and its present state to a backup.
+
+    `problems` names the topics that could not be read; the others are complete.
 
     `left_out` has what the backup lacks, by topic or CLUSTER. Earlier copies of compacted topics are kept for `keep_earlier_ms`
     after they were replaced; by default for ever.
@@ -82,7 +85,10 @@ class Creation:
         *,
         keep_earlier_ms: int | None = None,
     ) -> None:
-        """Hold `locked(catalogue.root)` from here to the end of `run`. Raises AdminError."""
+        """Load the existing backup, if there is one, and select the topics.
+
+        Hold `locked(catalogue.root)` from here to the end of `run`. Raises AdminError.
+        """
         self._admin, self._catalogue, self._notify, self._progress = admin, catalogue, observer.notify, observer.progress
         cluster = admin.metadata()
         self.backup = catalogue.load() if (catalogue.root / BACKUP).exists() else Backup(cluster.cluster_id or "")
@@ -105,7 +111,7 @@ class Creation:
         self._wants_all = not patterns or any(set(pattern) & set("*?[") for pattern in patterns)
 
     def planned(self) -> list[Work]:
-        """What is new in each topic. A topic that cannot be continued is a problem."""
+        """Return the offsets to read from each selected topic. A topic that cannot be continued is added to `problems`."""
         found = []
         owners = {name.lower(): name for name in self.backup.topics}
         for name in self.names:
@@ -121,7 +127,10 @@ class Creation:
         return found
 
     def _find_left_out(self, subject: str, topics: Sequence[str]) -> None:
-        """Records are noted for their topic, so that the restore of another topic does not fail."""
+        """Record in `left_out` the state that a backup cannot contain, for one topic or for CLUSTER.
+
+        Omitted records are listed under their topic, so that the restore of another topic does not fail.
+        """
         known = self.left_out.setdefault(subject, [])
         for state_kind in state_kinds(CopyMethod.FILES, Outcome.LEFT):
             if (state_kind in RECORDS) == (subject != CLUSTER):
@@ -140,8 +149,8 @@ class Creation:
             self._notify(omission.message)
 
     def run(self) -> list[dict[str, Any]]:
-        """A row for each topic: how much was added, and how much there is."""
-        # Before the ends: what a group has committed is then also in the backup.
+        """Perform the backup, and return a row for each topic with its new and total records and its size."""
+        # Read group offsets before the log ends, so that the backup has all records below a committed offset.
         commits, starts = self._offsets()
         if self._wants_all:
             self._note_hidden_topics()
@@ -183,7 +192,7 @@ class Creation:
         return rows
 
     def _offsets(self) -> tuple[dict[str, dict[TopicPartition, Commit]], dict[str, dict[TopicPartition, Start]]]:
-        """Of consumer groups, and of share groups."""
+        """Fetch the committed offsets of all consumer groups, and the start offsets of all share groups."""
         listed = self._admin.groups.all().values()
         commits = self._permitted(self._admin.groups.commits, [one.id for one in listed if one.type != SHARE])
         return commits, self._permitted(self._admin.shares.starts, [one.id for one in listed if one.type == SHARE])
@@ -191,6 +200,7 @@ class Creation:
     def _permitted(
         self, read: Callable[[list[str]], dict[str, dict[TopicPartition, T]]], groups: list[str]
     ) -> dict[str, dict[TopicPartition, T]]:
+        """Fetch the offsets of these groups with `read`. A group that the user may not read is reported, and gets no offsets."""
         found, errors = partly(lambda: read(groups))
         for group, error in errors.items():
             if not error.is_not_permitted:
@@ -199,11 +209,15 @@ class Creation:
         return {group: found.get(group, {}) for group in groups}
 
     def _note_hidden_topics(self) -> None:
-        """A user who may describe all topics is told that a random name is unknown. Others are refused."""
+        """Warn if the user may not describe all topics, because the backup may then lack some.
+
+        The probe is a random topic name: it is reported as unknown to a user who may describe all topics, and refused otherwise.
+        """
         if any(error.is_not_permitted for error in self._admin.metadata([f"backup-probe-{uuid.uuid4().hex}"]).errors.values()):
             self._note_unreadable("the user may not describe all topics: the backup has only those that it may describe")
 
     def _work(self, name: str) -> Work:
+        """Plan the backup of one topic: continue its copy, or begin a new one if compaction may have removed tombstones."""
         now_ms, topic_id = round(1000 * time.time()), targets.topic_id(self._admin, name)
         described = self._admin.configs.describe(Resource.topic(name))
         values, settings = values_of(described), targets.own(described)
@@ -228,6 +242,7 @@ class Creation:
         return Work(topic, self._wanted(topic), is_compacted, replaces, now_ms)
 
     def _wanted(self, topic: TopicCopy) -> dict[int, Span]:
+        """Return the offsets of each partition that the backup still lacks, and report records that were deleted meanwhile."""
         found = stable_spans(self._admin, topic.name, self._notify)
         starts = next_offsets(self._admin, topic, found)
         for number, now in found.items():
@@ -241,8 +256,9 @@ class Creation:
         return found
 
     def _read_all(self, work: Work) -> None:
-        """If a key is updated behind the end of a long pass, compaction may remove the older record before the pass reads it. So
-        a compacted topic is read on until a pass is short.
+        """Copy the planned records of a topic, and repeat for a compacted topic until a pass is short.
+
+        If a key is updated beyond the end of a long pass, compaction may remove the older record before the pass reads it.
         """
         while True:
             began_s = time.monotonic()
@@ -252,6 +268,7 @@ class Creation:
             work = replace(work, wanted=self._wanted(work.topic), replaces=False)
 
     def _read(self, work: Work) -> None:
+        """Copy the planned offsets of a topic into its files in one pass, and save the progress periodically."""
         reading = TopicReading(self._admin, work.topic.name, work.wanted, self._notify)
         self._catalogue.remove_leftovers(self._catalogue.load_topic(work.topic.name))
         writer = TopicWriter(self._catalogue, work.topic)
@@ -277,6 +294,7 @@ class Creation:
         self._catalogue.remove_leftovers(work.topic)
 
     def _keep_earlier(self, work: Work) -> None:
+        """Update a topic's earlier copies after a pass, drop the expired ones, and raise the backup's format if any remain."""
         now_ms = round(1000 * time.time())
         if work.replaces:
             generations.complete(work.topic, now_ms)
@@ -287,6 +305,7 @@ class Creation:
             self._catalogue.save(self.backup)
 
     def _add_settings(self, groups: Sequence[str]) -> None:
+        """Read the settings of brokers and groups, the tenants and the subscriptions into the backup."""
         earlier = self._settings.resources.get("broker", {})
         self._settings.resources = read_settings(self._admin, self._brokers, groups, self._note_unreadable)
         self._settings.tenants = read_tenants(self._admin)
@@ -297,6 +316,7 @@ class Creation:
                 self._settings.resources["broker"][node] = earlier[node]
 
     def _add_offsets(self, commits: Mapping[str, Mapping[TopicPartition, Commit]]) -> None:
+        """Replace the backup's group offsets, and their metadata, with these commits."""
         self.backup.groups, self._settings.offsets = {}, []
         for group, found in commits.items():
             for (topic, number), (offset, metadata) in sorted(found.items()):
@@ -306,6 +326,7 @@ class Creation:
 
 
 def _row(topic: TopicCopy, new_records: int) -> dict[str, Any]:
+    """Return one topic's row in the result of a backup run."""
     return {
         "topic": topic.name,
         "partitions": len(topic.partitions),

@@ -15,7 +15,12 @@ EVENT_ID, EVENT_SCOPE = "event-id", "quorumlog-event-scope"
 
 
 def unique_end(blocks: Iterable[Block], *, ids_max: int, since_ms: int) -> tuple[int, int]:
-    """The index at which that end begins, and how many ids before it are forgotten although they are not older than a time."""
+    """Find the longest suffix of a partition's records in which no event id is repeated.
+
+    Returns the index of its first record, and the number of ids that deduplication will not know: those that occur only before
+    the suffix, at or after `since_ms`. For the ids a, b, a, c with recent times the result is (1, 0). For b, a, a, c it is (2,
+    1), because b is lost. The suffix has at most `ids_max` ids.
+    """
     start = 0
     last = OrderedDict[tuple[bytes, bytes], tuple[int, int]]()  # the newest scopes and ids: index and time of their last record
     rows = (row for block in blocks for row in zip(block.headers, block.times_ms, strict=True))

@@ -25,7 +25,7 @@ HELD_BYTES = 32 << 20  # for an object store, in all partitions together: an obj
 
 
 class TopicWriter:
-    """Appends blocks to the files of one topic. They count after `save`. Raises DiskError."""
+    """Appends blocks to the data files of one topic. They are part of the backup only after `save`. Raises DiskError."""
 
     def __init__(self, catalogue: Catalogue, topic: TopicCopy) -> None:
         self._catalogue, self.topic = catalogue, topic
@@ -38,7 +38,10 @@ class TopicWriter:
             make_folder(self._folder)
 
     def append(self, block: Block) -> None:
-        """At the end of the partition's newest file of this run, or in a new one. No file spans the end of an earlier copy."""
+        """Append a block to the partition's newest file of this run, or to a new file.
+
+        No file spans the end of an earlier copy.
+        """
         partition = self.topic.partitions[block.partition]
         for end in (one.next for one in partition.earlier):
             if partition.next <= end <= block.offsets[-1]:
@@ -49,6 +52,7 @@ class TopicWriter:
         self._append(block)
 
     def _append(self, block: Block) -> None:
+        """Write a block to the current file, or to a new one if that is full, and update the partition's file list."""
         data = encode(block)
         partition = self.topic.partitions[block.partition]
         file = self._current.get(block.partition)
@@ -77,7 +81,7 @@ class TopicWriter:
             self._put_held()
 
     def save(self) -> None:
-        """Everything that was appended is on the disk, and counts."""
+        """Make all appended blocks durable, and then save the topic's document, which makes them part of the backup."""
         for path in sorted(self._unsynced):
             with writing(path):
                 sync(path)
@@ -87,13 +91,17 @@ class TopicWriter:
         self._catalogue.save_topic(self.topic)
 
     def _put_held(self) -> None:
+        """Upload the buffered files to the object store. Later blocks go to new files."""
         for path, data in self._held.items():
             path.write_bytes(bytes(data))
         self._held, self._held_bytes, self._current = {}, 0, {}
 
 
 def records(folder: Place, number: int, partition: PartitionCopy, start: int, end: int) -> Iterator[Block]:
-    """The records of a partition from one index to another one, both counted from its first record. Raises DamagedFile."""
+    """Yield the records of a partition from index `start` to before `end`, where its first record has index 0.
+
+    Raises DamagedFile.
+    """
     index = 0
     for file in partition.files:
         if index + file.records <= start:
@@ -108,12 +116,12 @@ def records(folder: Place, number: int, partition: PartitionCopy, start: int, en
 
 
 def count_below(folder: Place, partition: PartitionCopy, offset: int) -> int:
-    """The number of records with a smaller offset: the offset in a restored partition at which its consumer continues."""
+    """Count the records whose offset is below `offset`. The result is the equivalent offset in a restored partition."""
     return _count(folder, partition, lambda one: one.last >= offset, lambda block: bisect.bisect_left(block.offsets, offset))
 
 
 def count_before(folder: Place, partition: PartitionCopy, until_ms: int) -> int:
-    """The number of records before the first one that is not older than a time."""
+    """Count the records before the first one whose timestamp is at least `until_ms`."""
 
     def first(block: Block) -> int:
         return next(index for index, time_ms in enumerate(block.times_ms) if time_ms >= until_ms)
@@ -124,7 +132,10 @@ def count_before(folder: Place, partition: PartitionCopy, until_ms: int) -> int:
 def _count(
     folder: Place, partition: PartitionCopy, has_it: Callable[[DataFile | Summary], bool], index_in: Callable[[Block], int]
 ) -> int:
-    """The number of records before one that `has_it` finds in the first file and block with it, and `index_in` in that block."""
+    """Count the records before the first match.
+
+    `contains_match` selects the file and the block that have the match. `index_in` returns its index in that block.
+    """
     count = 0
     for file in partition.files:
         if not has_it(file):
@@ -138,7 +149,7 @@ def _count(
 
 
 def problems(folder: Place, partition: PartitionCopy, number: int) -> Iterator[str]:
-    """What is wrong with the files of a partition. Reads all of them."""
+    """Read all files of a partition, and yield a message for each damaged file, wrong count or offset out of order."""
     previous = -1
     for file in partition.files:
         try:

@@ -2,6 +2,9 @@
 
 A copy of a partition serves the times from its `since_ms` on: before that, compaction could remove values that no run had read.
 No file of a later copy spans the end of an earlier one. So an earlier copy continues in whole files of the later ones.
+
+Example: copy A has `since_ms` 100 and ends at offset 50. Copy B has `since_ms` 200, and files with the offsets 20 to 49 and 50 to
+80. A restore to time 150 uses the files of A and the second file of B. A restore to time 250 uses only B.
 """
 
 from dataclasses import replace
@@ -12,7 +15,7 @@ from .catalogue import PartitionCopy, TopicCopy
 
 
 def successor(old: TopicCopy) -> TopicCopy:
-    """An empty copy that keeps the old one. Call `complete` after its records are written."""
+    """Return a new, empty copy of a topic that keeps `old` as an earlier copy. Call `complete` after its records are written."""
     partitions = {
         number: PartitionCopy(earlier=[*one.earlier, replace(one, earlier=[])]) for number, one in old.partitions.items()
     }
@@ -20,7 +23,10 @@ def successor(old: TopicCopy) -> TopicCopy:
 
 
 def complete(topic: TopicCopy, now_ms: int) -> None:
-    """After a topic was read from its start. The previous copy of a partition is dropped if the new one has all its records."""
+    """Date the new copy of a topic that was read again from its start.
+
+    The previous copy of a partition is dropped if the new one has all its records.
+    """
     for one in topic.partitions.values():
         one.since_ms = now_ms
         if one.earlier and one.earlier[-1].records == sum(file.records for file in one.files if file.last < one.earlier[-1].next):
@@ -28,28 +34,30 @@ def complete(topic: TopicCopy, now_ms: int) -> None:
 
 
 def expire(topic: TopicCopy, oldest_ms: int) -> None:
-    """Drop the copies that serve only times before this one."""
+    """Drop the earlier copies that are needed only to restore to times before `oldest_ms`."""
     for one in topic.partitions.values():
         one.earlier = _from(one, oldest_ms)[:-1]
 
 
 def as_of(topic: TopicCopy, time_ms: int) -> TopicCopy:
-    """The topic with the copies that serve this time, or else with the oldest ones."""
+    """Return the topic with the files that a restore to `time_ms` needs. If no copy is that old, the oldest is used."""
     return replace(topic, partitions={number: _joined(*_from(one, time_ms)) for number, one in topic.partitions.items()})
 
 
 def has_gaps(folder: Place, partition: PartitionCopy, count: int) -> bool:
-    """Whether an offset is missing among the first `count` records, or directly behind them. Raises DamagedFile."""
+    """Return whether an offset is missing among the first `count` records, or directly after them. Raises DamagedFile."""
     end = min(count + 1, partition.next)
     return files.count_below(folder, partition, end) < end
 
 
 def _from(partition: PartitionCopy, time_ms: int) -> list[PartitionCopy]:
+    """Return the copy of a partition that serves `time_ms` (or else the oldest copy), followed by all later copies."""
     copies = [*partition.earlier, partition]
     return copies[max((index for index, one in enumerate(copies) if one.since_ms <= time_ms), default=0) :]
 
 
 def _joined(first: PartitionCopy, *later: PartitionCopy) -> PartitionCopy:
+    """Extend the first copy with those files of later copies that lie beyond its end."""
     for one in later:
         first = replace(first, next=one.next, files=[*first.files, *(file for file in one.files if file.first >= first.next)])
     return first

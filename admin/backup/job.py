@@ -1,4 +1,4 @@
-"""What a restore has planned, and how far it is.
+"""The plan and the progress of a restore.
 
 A document in the directory says which topics this command has created, and how far it is with them:
 
@@ -28,20 +28,20 @@ UNKNOWN_ID = ""  # the command was interrupted before it knew the topic's id
 
 @dataclass(frozen=True, slots=True)
 class Choice:
-    """Which topics, under which names, and up to which time."""
+    """The options of a restore: which topics, under which names, up to which time, and which other state."""
 
     patterns: Sequence[str] = ()
     renamed: Mapping[str, str] = field(default_factory=dict)
     prefix: str = ""
     until: tuple[str, int] | None = None
-    """As the user wrote it, and in Unix milliseconds."""
+    """The time up to which records are restored: as the user wrote it, and in Unix milliseconds."""
     settings: Mapping[str, str] = field(default_factory=dict)
     groups: bool = True
-    rules: bool = False
-    allow_deletion: bool = False
+    rules: bool = False  # also restore ACLs, quotas, tenants and the settings of brokers
+    allow_deletion: bool = False  # accept that retention or compaction deletes restored records
 
     def names(self, topics: Sequence[str]) -> dict[str, str]:
-        """Old name -> new one. Raises AdminError."""
+        """Map the name of each selected topic in the backup to its name after the restore. Raises AdminError."""
         if missing := sorted(set(self.renamed) - set(topics)):
             raise AdminError(f"--rename {missing[0]}=...: the backup has no such topic")
         found = {name: self.renamed.get(name, self.prefix + name) for name in chosen(topics, self.patterns)}
@@ -52,7 +52,7 @@ class Choice:
 
 @dataclass(slots=True)
 class Target:
-    """One topic of the backup on its way into the cluster."""
+    """The plan for restoring one topic: its copy in the backup, the topic to create, and the number of records to write."""
 
     source: TopicCopy
     topic: NewTarget
@@ -68,14 +68,14 @@ class Target:
         return sum(self.counts.values())
 
     def row(self) -> dict[str, Any]:
-        """For people and programs. The size is that in the backup, of all records."""
+        """Return the topic's row in the report of a restore. The size is that in the backup, of all records."""
         counts = {"partitions": len(self.counts), "records": self.records, "bytes": self.source.size}
         return {"topic": self.source.name, "as": self.topic.name, **counts}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Job:
-    """What the steps of one run share. They add to `problems` what has failed without stopping them."""
+    """The plan and the progress that all steps of one restore share. Steps add non-fatal failures to `problems`."""
 
     admin: Admin
     catalogue: Catalogue
@@ -92,12 +92,14 @@ class Job:
     exceeded_limits: list[str] = field(default_factory=list)  # of tenants
 
     def save(self) -> None:
+        """Write the progress of each topic to the restore's document, so that an interrupted run can continue."""
         write_document(self.document, self.states)
 
     def unfinished(self) -> list[Target]:
+        """Return the topics whose records are restored, but whose group offsets may still be missing."""
         return [one for one in self.targets if self.states[one.topic.name]["stage"] == RECORDS]
 
     def translated(self, target: Target, number: int, offset: int) -> int:
-        """The offset in the restored partition at which a reader continues."""
+        """Translate an offset of the original partition into the offset at which a reader continues in the restored one."""
         folder = self.catalogue.folder(target.source.name)
         return min(target.counts[number], files.count_below(folder, target.source.partitions[number], offset))

@@ -1,4 +1,7 @@
-"""A backup in an object store. It has the same names and bytes as in a directory, so a copy of one is a valid other one."""
+"""Access to a backup in an object store.
+
+Names and bytes are the same as in a directory, so a backup can be copied between them.
+"""
 
 import asyncio
 import io
@@ -30,7 +33,10 @@ class StoreError(AdminError):
 
 
 def _call(work: Coroutine[Any, Any, T]) -> T:
-    """Raises FileNotFoundError, FileExistsError or StoreError."""
+    """Run a coroutine of the object store to completion, and translate its errors.
+
+    Raises FileNotFoundError, FileExistsError or StoreError.
+    """
     try:
         return asyncio.run(work)
     except NoSuchObject as error:
@@ -43,18 +49,21 @@ def _call(work: Coroutine[Any, Any, T]) -> T:
 
 @dataclass(eq=False, slots=True)
 class _Shared:
-    """What the paths of one store have in common."""
+    """The object store, retry policy and lock owner that all paths of one backup share."""
 
     store: ObjectStore
     retries: Retries
     owner: bytes | None = None  # of the lock, while this command has it
 
     def call(self, attempt: Callable[[ObjectStore], Awaitable[T]]) -> T:
-        """As `_call`, with retries."""
+        """Run an operation on the store with retries, and translate its errors as `_call` does."""
         return _call(self.retries.run(lambda: attempt(self.store)))
 
     def change(self, attempt: Callable[[ObjectStore], Awaitable[None]]) -> None:
-        """Each attempt checks the lock, which expires while the store is unavailable."""
+        """Run a write or a deletion with retries, unless another command has taken over the lock.
+
+        Each attempt checks the lock, which expires while the store is unavailable.
+        """
 
         async def checked(store: ObjectStore) -> None:
             if self.owner is not None and not (await _holder(store)).startswith(self.owner):
@@ -66,7 +75,7 @@ class _Shared:
 
 @dataclass(frozen=True, slots=True)
 class ObjectPath:
-    """An object or a folder, with those methods of `Path` that a backup uses. They raise StoreError."""
+    """A path in an object store, with those methods of `pathlib.Path` that a backup uses. They raise StoreError."""
 
     shared: _Shared
     key: str = ""
@@ -97,10 +106,13 @@ class ObjectPath:
         self.shared.change(lambda store: store.delete(self.key))
 
     def names(self) -> list[str]:
+        """List the names of the objects under this path, relative to it."""
         return [one.key.removeprefix(f"{self.key}/") for one in self.shared.call(lambda store: store.list(self.key))]
 
 
 class _Ranges(io.RawIOBase):
+    """A seekable, read-only file that reads an object with range requests."""
+
     def __init__(self, shared: _Shared, key: str) -> None:
         self._shared, self._key, self._position = shared, key, 0
         self._size = shared.call(lambda store: store.size(key))
@@ -125,7 +137,10 @@ class _Ranges(io.RawIOBase):
 
 @contextmanager
 def opened(url: str, notify: Callable[[str], None] = lambda _: None) -> Iterator[ObjectPath]:
-    """`notify` gets a line for the user while the store is unavailable. Raises StoreError."""
+    """Open the object store at `url`, and yield the root path of the backup in it.
+
+    `notify` gets a line for the user while the store is unavailable. Raises StoreError.
+    """
     try:
         store = open_object_store(url)
     except ObjectStoreError as error:
@@ -136,7 +151,11 @@ def opened(url: str, notify: Callable[[str], None] = lambda _: None) -> Iterator
 
 @contextmanager
 def leased(root: ObjectPath) -> Iterator[None]:
-    """Only one command at a time writes. Some stores have no conditional put, so each write checks the lock again."""
+    """Hold the lock of a backup in an object store during the `with` block, and renew it in a thread.
+
+    An existing lock is taken over if it is not renewed for ABANDONED_S; otherwise AdminError is raised. Some stores have no
+    conditional put, so each write checks the lock again.
+    """
     store, owner, done = root.shared.store, uuid.uuid4().hex.encode(), threading.Event()
     holder, deadline = root.shared.call(_holder), time.monotonic() + ABANDONED_S
     while holder and time.monotonic() < deadline:
@@ -164,6 +183,7 @@ def leased(root: ObjectPath) -> Iterator[None]:
 
 
 async def _holder(store: ObjectStore) -> bytes:
+    """Return the content of the lock object, which begins with its owner's id, or empty bytes if there is no lock."""
     try:
         return await store.get(LOCK)
     except NoSuchObject:
@@ -171,6 +191,7 @@ async def _holder(store: ObjectStore) -> bytes:
 
 
 def _renew(store: ObjectStore, owner: bytes, done: threading.Event) -> None:
+    """Rewrite the lock with a new counter every RENEW_S seconds while `owner` has it, until `done` is set."""
     for number in count():
         if done.wait(RENEW_S):
             return

@@ -38,13 +38,18 @@ SCHEMAS = "_schemas"  # has its own retention
 
 
 class Restoration:
-    """One run. `notes` says what the plan leaves out; `problems` names what failed although the records were restored.
+    """One restore of a backup into a cluster: call `plan`, and then `run`.
+
+    `notes` says what the plan leaves out; `problems` names what failed although the records were restored.
 
     `left_out` has the same for programs, by the old name of a topic or CLUSTER.
     """
 
     def __init__(self, admin: Admin, catalogue: Catalogue, choice: Choice, observer: Observer = SILENT) -> None:
-        """Hold `locked(catalogue.root)` from here to the end of `run`. Raises AdminError."""
+        """Load the backup, and the progress of earlier restores into this cluster.
+
+        Hold `locked(catalogue.root)` from here to the end of `run`. Raises AdminError.
+        """
         self._admin, self._catalogue, self._choice, self._observer = admin, catalogue, choice, observer
         self._cluster = admin.metadata()
         self.backup = catalogue.load()
@@ -61,7 +66,10 @@ class Restoration:
         self.problems: list[str] = []
 
     def plan(self) -> list[Target]:
-        """Everything that can be refused is refused here, before anything is written. Raises AdminError."""
+        """Check the restore without writing anything, and return the plan for each topic.
+
+        Raises AdminError if it would be refused.
+        """
         if self.backup.finished_ms is None:
             self.notes.append("the backup is not complete: no run of `quorumlog backup create` has succeeded")
         names = self._choice.names(self.backup.topics)
@@ -80,7 +88,10 @@ class Restoration:
         return planned
 
     def _lacking(self) -> list[Omission]:
-        """Older backups also have the names of users. Only a subscription that this run creates needs a secret."""
+        """Return the cluster-wide state that the backup lacks, such as passwords and the secrets of subscriptions.
+
+        Users are taken from their names, which older backups also have. Only a subscription that this run creates needs a secret.
+        """
         known = {USERS: list(self.backup.users), SUBSCRIPTION_SECRETS: list(self._subscriptions)}
         known[SUBSCRIPTION_HEADERS] = [name for name, one in self._subscriptions.items() if AUTHORIZATION_REQUIRED in one]
         stored = [
@@ -90,6 +101,7 @@ class Restoration:
         return [*stored, *(replace(one, message=f"left out: {one.message}") for one in named)]
 
     def _plan_settings(self, topics: Sequence[str], groups: Sequence[str]) -> None:
+        """Decide which settings of brokers, client metrics and groups are restored, and add a note for the others."""
         if not self._has_settings:
             self.notes.append(NO_SETTINGS)
             return
@@ -110,6 +122,7 @@ class Restoration:
         self.notes += notes
 
     def _note_active_groups(self, planned: Sequence[Target], groups: Sequence[str]) -> None:
+        """Add a note for each group whose offsets cannot be restored now, for example because it has members."""
         for group in groups:
             some = [target for target in planned if target.source.name in self.backup.groups[group]]
             if any(one.state is None or (one.state["stage"] != DONE and group in one.state["groups"]) for one in some):
@@ -123,13 +136,14 @@ class Restoration:
                     self.notes.append(f"the offsets of a group cannot be restored now: {error}")
 
     def _begun(self, name: str) -> dict[str, Any] | None:
-        """The state of a topic that this command has created, or found empty, and that still exists."""
+        """Return the saved progress of a topic that an earlier run began to restore, or None if that topic no longer exists."""
         state = self._states.get(name)
         if state is None or name not in self._cluster.topics:
             return None
         return state if state["id"] == targets.topic_id(self._admin, name) else None
 
     def _target(self, old: str, new: str) -> Target:
+        """Plan the restore of the backup's topic `old` under the name `new`. Raises AdminError."""
         source, folder, begun = self._catalogue.load_topic(old), self._catalogue.folder(old), self._begun(new)
         until, until_ms = self._choice.until or (None, None)
         if begun is not None:
@@ -164,14 +178,17 @@ class Restoration:
         return target
 
     def _lacking_records(self, target: Target) -> list[Omission]:
-        """The backup knows at most how many records waited during its last run."""
+        """Return the records that the backup of a topic lacks, such as delayed ones that were still waiting.
+
+        The backup knows at most how many records waited during its last run.
+        """
         name, stored = target.source.name, self._settings.left_out.get(target.source.name)
         if not stored and target.source.settings.get(DELAY_ENABLE) == "true" and (stored is None or target.until_ms is not None):
             return [Omission(WAITING_RECORDS.name, f"{name}: if delayed records waited at that time, they are not restored")]
         return stored or []
 
     def _lacking_values(self, target: Target) -> list[Omission]:
-        """Those of a compacted topic at an earlier time."""
+        """Return a warning if a compacted topic is restored to an earlier time whose values compaction may have removed."""
         source, folder, kind = target.source, self._catalogue.folder(target.source.name), "compacted values"
         if target.until_ms is None or target.until_ms >= source.read_ms or not self._was_compacted(source):
             return []
@@ -184,10 +201,14 @@ class Restoration:
         return [Omission(kind, f"{source.name}: changes that compaction removed between two runs are not in the backup")]
 
     def _was_compacted(self, source: TopicCopy) -> bool:
-        """A backup of version 0.2 does not say which policy the topic had by default. Assume that it kept all records."""
+        """Return whether the original topic was compacted.
+
+        A backup of version 0.2 does not record the default policy. Such a topic is assumed to have kept all records.
+        """
         return "compact" in {**retention.KAFKAS_DEFAULTS, **self._inherited(source), **source.settings}[retention.POLICY]
 
     def _plan_growth(self, target: Target) -> None:
+        """Carry over the topic's ordered-growth setting, or list it as left out if the cluster would refuse it."""
         growth = target.source.settings.get(GROWTH, "")
         if growth and (note := targets.growth_refusal(self._admin, target.topic)):
             self.left_out[target.source.name].append(Omission(GROWTHS.name, f"{target.topic.name}: {note}"))
@@ -195,15 +216,16 @@ class Restoration:
             target.growth = growth
 
     def _inherited(self, source: TopicCopy) -> Mapping[str, str]:
+        """Return the retention settings that the original topic had from the defaults of its cluster."""
         return self._settings.inherited.get(source.name, {})
 
     def _defaults(self, present: Mapping[str, str]) -> dict[str, str]:
-        """The defaults of topics after this run has changed the settings of the cluster."""
+        """Return the topic defaults as they will be after this run has changed the cluster's settings."""
         changed = {change.key: change.value for change in self._changes if change.affects_retention and not change.name}
         return {**present, **{key: changed[name] for key, name in retention.CLUSTER_NAMES.items() if name in changed}}
 
     def _with_inherited(self, target: Target) -> NewTarget:
-        """A new topic keeps the retention that it had by the defaults of its origin, also where the defaults are others."""
+        """Return the new topic with explicit retention settings wherever the defaults of the two clusters differ."""
         topic = replace(target.topic, effective=self._defaults(target.topic.effective))
         by_broker = {change.key for change in self._changes if change.affects_retention and change.name}
         for key, value in self._inherited(target.source).items():
@@ -215,7 +237,10 @@ class Restoration:
         return topic
 
     def _as_it_exists(self, target: Target) -> NewTarget:
-        """A topic that exists keeps its settings. Those of an interrupted run are in its state: the topic has temporary ones."""
+        """Return the plan for a topic that already exists, which keeps its own settings.
+
+        After an interrupted run the topic has temporary settings, so the final ones come from the saved progress.
+        """
         name, state = target.topic.name, self._states.get(target.topic.name)
         described = self._admin.configs.describe(Resource.topic(name))
         settings = targets.own(described)
@@ -249,6 +274,7 @@ class Restoration:
         topic.notes.extend(notes)
 
     def _plan_event_ids(self, target: Target) -> None:
+        """Find in each partition the record from which deduplication can be turned on without dropping restored records."""
         source, values = target.source, {**target.topic.effective, **target.topic.settings}
         if not (window_ms := int(target.topic.settings.get(WINDOW, 0))):
             return
@@ -263,7 +289,7 @@ class Restoration:
             )
 
     def _check_is_empty(self, target: Target, partitions: int) -> None:
-        """Raises AdminError for a topic with other partitions, or with records."""
+        """Raise AdminError if the existing topic has records, or another number of partitions than the backup."""
         name = target.topic.name
         if partitions != len(target.counts):
             found = f"{counted(partitions, 'partition')} instead of {len(target.counts)}"
@@ -272,7 +298,10 @@ class Restoration:
             raise AdminError(f"topic {name!r} exists and is not empty. {self._advice(target)}")
 
     def _advice(self, target: Target) -> str:
-        """What to do about a topic that exists. Deletion is suggested only for one that has replaced the original."""
+        """Return advice for the user when the topic to restore already exists.
+
+        Deletion is suggested only for one that has replaced the original.
+        """
         name, advice = target.topic.name, []
         if not self._choice.patterns and len(self.backup.topics) > 1:
             advice.append("To restore only some topics of the backup, name them with --topic")
@@ -285,7 +314,7 @@ class Restoration:
         return ". ".join([*advice, "To keep both topics, give the restored one another name with --rename or --prefix"])
 
     def run(self, planned: Sequence[Target]) -> None:
-        """Raises AdminError; the same command then continues."""
+        """Restore the planned topics and the other selected state. Raises AdminError; another run then continues the work."""
         job = Job(
             admin=self._admin,
             catalogue=self._catalogue,
@@ -304,7 +333,7 @@ class Restoration:
 
 
 def _check_continues(target: Target, begun: Mapping[str, Any]) -> None:
-    """The backup must still have the same records. Raises AdminError."""
+    """Check that the backup has as many records of the topic as when its restore began. Raises AdminError."""
     name = target.topic.name
     if begun["records"] != target.records:
         raise AdminError(

@@ -27,7 +27,10 @@ RECORD_BYTES, HEADER_BYTES = 90, 10  # at most, beside the contents; a record ma
 def losses(
     folder: Place, source: TopicCopy, counts: Mapping[int, int], values: Mapping[str, str], *, was_compacted: bool, now_ms: int
 ) -> dict[str, str]:
-    """Setting -> how a topic with these values would lose restored records. Raises DamagedFile."""
+    """Return each retention setting in `values` that would delete restored records, with a description of the loss.
+
+    Raises DamagedFile.
+    """
     found = {}
     if "compact" in values[POLICY] and not was_compacted and any(counts.values()):
         found[POLICY] = f"{POLICY}={values[POLICY]} would keep only the last record of each key"
@@ -41,12 +44,15 @@ def losses(
 
 
 def older(folder: Place, source: TopicCopy, counts: Mapping[int, int], time_ms: int) -> int:
-    """How many of the restored records are from before this time."""
+    """Count the restored records that precede, in their partition, the first record with a timestamp of at least `time_ms`."""
     return sum(min(counts[number], files.count_before(folder, one, time_ms)) for number, one in source.partitions.items())
 
 
 def _exceeds(folder: Place, source: TopicCopy, number: int, count: int, limit: int) -> bool:
-    """Without compression: how well the producer will compress the records is not known."""
+    """Return whether the first `count` records of a partition may take more than `limit` bytes.
+
+    The estimate assumes no compression, because the producer's compression ratio is not known.
+    """
     size = 0
     for block in files.records(folder, number, source.partitions[number], 0, count):
         size += RECORD_BYTES * len(block) + sum(len(one or b"") for column in (block.keys, block.values) for one in column)
@@ -59,7 +65,10 @@ def _exceeds(folder: Place, source: TopicCopy, number: int, count: int, limit: i
 def prevent(
     name: str, found: Mapping[str, str], chosen: Mapping[str, str], keeping: Mapping[str, str]
 ) -> tuple[dict[str, str], list[str]]:
-    """The settings that prevent these losses, and a note for each. Raises AdminError if the user has chosen such a value."""
+    """Return the settings that prevent the losses in `found`, and a note for each.
+
+    Raises AdminError if the user has explicitly chosen a setting that causes a loss.
+    """
     for key, loss in found.items():
         if key in chosen:
             raise AdminError(

@@ -1,4 +1,4 @@
-"""ACLs, quotas and users in a backup: what Kafka's protocol returns of them, and how they come back."""
+"""Backup and restore of ACLs, quotas and users, as far as Kafka's protocol returns them."""
 
 from collections.abc import Callable
 from typing import Any
@@ -12,7 +12,10 @@ from .catalogue import Backup
 
 
 def add_rules(backup: Backup, admin: Admin, notify: Callable[[str], None]) -> list[str]:
-    """Replaces those of an older run. What this client may not see is reported and left out. Returns other problems."""
+    """Read the cluster's ACLs, quotas and users into `backup`, and return a message for each retriable failure.
+
+    They replace those of an earlier run. What this client may not see is reported and left out.
+    """
     problems = []
     for name, request in REQUESTS.items():
         try:
@@ -51,12 +54,12 @@ REQUESTS: dict[str, Callable[[Admin], Any]] = {"acls": _acls, "quotas": _quotas,
 
 
 def restore_acls(backup: Backup, admin: Admin) -> None:
-    """Equal ones that exist stay. Raises AdminError."""
+    """Create the ACLs of a backup in the cluster. Equal ACLs that exist already are kept. Raises AdminError."""
     admin.acls.create(_acl(one) for one in backup.acls)
 
 
 def restore_quotas(backup: Backup, admin: Admin) -> None:
-    """Raises AdminError."""
+    """Set the quotas of a backup in the cluster. Raises AdminError."""
     for one in backup.quotas:
         admin.quotas.alter(one["entity"], {one["key"]: one["value"]})
 

@@ -1,4 +1,4 @@
-"""The settings of the cluster, of brokers, of groups and of client metrics: how a backup reads them, and how they come back."""
+"""Backup and restore of the settings of the cluster, of brokers, of groups and of client metrics."""
 
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
@@ -41,7 +41,10 @@ class Change:
 def read_settings(
     admin: Admin, brokers: Collection[int], groups: Sequence[str], notify: Callable[[str], None]
 ) -> dict[str, dict[str, Values]]:
-    """Kind -> name -> the values that it has for itself. What this client may not see is reported and left out."""
+    """Read the dynamic settings of brokers, groups and client metrics, by kind and name of the resource.
+
+    What this client may not see is reported and left out.
+    """
     # Groups can have settings before they exist. Apache Kafka lists them from version 4.1 on.
     listed = if_offered(lambda: admin.configs.resources(Kind.GROUP, Kind.CLIENT_METRICS)) or []
     names = {
@@ -60,7 +63,7 @@ def read_settings(
 
 
 def _described(admin: Admin, kind: str, names: Sequence[str]) -> tuple[dict[str, Values], dict[str, str]]:
-    """The values of each resource that has some, and the reason for each that the cluster does not describe."""
+    """Return the explicitly set values of each resource, and the error message for each that the cluster refuses to describe."""
     found: dict[str, Values] = {}
     refused: dict[str, str] = {}
     for start in range(0, len(names), GROUPS_AT_ONCE):
@@ -86,7 +89,7 @@ def plan_settings(
     may_replace: bool,
     topics: Collection[str] = (),
 ) -> tuple[list[Change], list[str]]:
-    """The changes that the cluster would accept, and a note for each setting that is left out or replaces another value."""
+    """Return the changes of settings that the cluster would accept, and a note for each that is skipped or replaces a value."""
     changes, notes = [], []
     for kind, resources in wanted.items():
         absent = [name for name in resources if (node := _node_of(kind, name)) is not None and node not in brokers]
@@ -113,6 +116,7 @@ def plan_settings(
 
 
 def _harm(change: Change, brokers: Collection[int], other_topics: Sequence[str]) -> str | None:
+    """Return why a setting would harm the target cluster, or None if it is safe to restore."""
     if change.affects_retention and other_topics:
         return f"it would also apply to topics that are not restored, such as {other_topics[0]!r}"
     if change.key == MIN_IN_SYNC and int(change.value) > len(brokers):
@@ -121,14 +125,14 @@ def _harm(change: Change, brokers: Collection[int], other_topics: Sequence[str])
 
 
 def apply_settings(admin: Admin, changes: Sequence[Change]) -> None:
-    """Raises AdminError."""
+    """Apply the planned changes of settings to the cluster. Raises AdminError."""
     for change in changes:
         if reason := _alter(admin, change, validate_only=False):
             raise AdminError(f"the cluster refuses {change}: {reason}")
 
 
 def _alter(admin: Admin, change: Change, *, validate_only: bool) -> str | None:
-    """The reason, if the cluster refuses the change."""
+    """Apply or validate one change of a setting, and return the reason if the cluster refuses it."""
     try:
         admin.configs.alter(Resource(KINDS[change.kind], change.name), {change.key: change.value}, validate_only=validate_only)
     except AdminError as error:
@@ -139,11 +143,12 @@ def _alter(admin: Admin, change: Change, *, validate_only: bool) -> str | None:
 
 
 def _node_of(kind: str, name: str) -> int | None:
-    """The broker, if the resource is a single one."""
+    """Return the node id if the resource is a single broker, otherwise None."""
     return int(name) if kind == "broker" and name != EVERY else None
 
 
 def _title(kind: str, name: str) -> str:
+    """Return the name of a resource for messages, such as "broker 3"."""
     if kind == "broker":
         return f"broker {name}" if name else "all brokers"
     return f"{kind} {name!r}"

@@ -26,7 +26,10 @@ OF_GROUPS = (GROUP_SETTINGS, GROUP_OFFSETS, SHARE_POSITIONS, SUBSCRIPTION_STATE)
 
 
 def run_steps(job: Job) -> None:
-    """Raises AdminError. ACLs come last, because they can take a permission from the user who restores them."""
+    """Run the selected steps of a restore in order, and record which topics are done. Raises AdminError.
+
+    ACLs come last, because they can take a permission from the user who restores them.
+    """
     for state_kind in sorted(state_kinds(CopyMethod.FILES, Outcome.CARRIED), key=lambda one: one is ACLS):
         if (job.choice.rules or state_kind not in RULES) and (job.choice.groups or state_kind not in OF_GROUPS):
             STEPS[state_kind](job)
@@ -41,6 +44,7 @@ def run_steps(job: Job) -> None:
 
 
 def _topics(job: Job) -> None:
+    """Restore the cluster's retention defaults, and then each topic with its records."""
     # The cluster's retention comes before the first topic relies on it. Other limits come later: they could refuse records.
     apply_settings(job.admin, [change for change in job.changes if change.affects_retention])
     for target in job.targets:
@@ -48,10 +52,12 @@ def _topics(job: Job) -> None:
 
 
 def _settings(job: Job, *, of_groups: bool) -> None:
+    """Apply the planned settings of groups, or else all other settings that do not affect retention."""
     apply_settings(job.admin, [one for one in job.changes if (one.kind == "group") == of_groups and not one.affects_retention])
 
 
 def _growths(job: Job) -> None:
+    """Set the ordered-growth setting of each restored topic, with translated offsets."""
     for target in job.unfinished():
         if growth := job.states[target.topic.name].pop("growth", ""):
             targets.set_growth(job.admin, target.topic, growth, partial(job.translated, target))
@@ -59,9 +65,10 @@ def _growths(job: Job) -> None:
 
 
 def _offsets(job: Job, *, of_shares: bool) -> None:
-    """Commit where each group continues. A group that has members is a problem: only they can commit.
+    """Commit the translated offsets of consumer groups, or of share groups if `of_shares` is set.
 
-    The next run tries only those groups again that are left: the others may have read on.
+    A group that has members is added to `job.problems`, because only its members can commit. The next run retries only the failed
+    groups: the others may have advanced meanwhile.
     """
     restored, shares = job.unfinished(), {row[0] for row in job.settings.share_starts}
     waiting = {target.topic.name: job.states[target.topic.name]["groups"] for target in restored}

@@ -1,4 +1,7 @@
-"""Push subscriptions in a backup. They have no secrets, and come back paused: a restore must not call the receivers."""
+"""Backup and restore of push subscriptions.
+
+Secrets are left out, and subscriptions are restored paused, so no receiver is called.
+"""
 
 from collections.abc import Mapping
 
@@ -19,6 +22,7 @@ Subscriptions = dict[str, dict[str, str]]  # their settings, by name
 
 
 def read_subscriptions(admin: Admin) -> Subscriptions:
+    """Return the settings of each push subscription that the user may see, without secrets."""
     return {one.name: _settings(one) for one in if_offered(lambda: visible_subscriptions(admin)) or ()}
 
 
@@ -30,7 +34,10 @@ def _settings(one: Subscription) -> dict[str, str]:
 
 
 def plan_subscriptions(admin: Admin, stored: Subscriptions, topics: Mapping[str, str]) -> tuple[Subscriptions, list[str]]:
-    """Those of these topics (old name -> new one) that the cluster would accept, and a note for each of the others."""
+    """Return the subscriptions of the restored topics that the cluster would accept, and a note for each that it would not.
+
+    `topics` maps the old name of each restored topic to its new name.
+    """
     planned, notes = {}, []
     for name, settings in stored.items():
         if settings[TOPIC] in topics:
@@ -47,6 +54,7 @@ def plan_subscriptions(admin: Admin, stored: Subscriptions, topics: Mapping[str,
 
 
 def _obstacle(admin: Admin, name: str, settings: Mapping[str, str]) -> str | None:
+    """Return why a subscription cannot be created with these settings, or None if it can."""
     try:
         if_permitted(lambda: subscription_names(admin))  # it explains a cluster without subscriptions
         if (held := find_subscription(admin, name)) is not None:
@@ -62,6 +70,6 @@ def _obstacle(admin: Admin, name: str, settings: Mapping[str, str]) -> str | Non
 
 
 def restore_subscriptions(admin: Admin, planned: Subscriptions) -> None:
-    """Raises AdminError."""
+    """Create the planned subscriptions, each with the id of its restored topic. Raises AdminError."""
     for name, settings in planned.items():
         admin.configs.alter(resource_of(name), settings | {TOPIC_ID: str(admin.topics.describe(settings[TOPIC]).id)})

@@ -1,4 +1,4 @@
-"""Tenants in a backup. They come back after the topics, because their limits could refuse records."""
+"""Backup and restore of tenants. They are restored after the topics, because their limits could refuse records."""
 
 from collections.abc import Mapping
 
@@ -11,7 +11,7 @@ from quorumlog.wire.codes import ErrorCode
 
 from .catalogue import Values
 
-EXCEEDABLE = (RETENTION_MAX, PARTITIONS_MAX)  # restored topics can be beyond them: a restore lifts a retention that would delete
+EXCEEDABLE = (RETENTION_MAX, PARTITIONS_MAX)  # restored topics can exceed them: a restore may lift the retention
 
 
 def read_tenants(admin: Admin) -> dict[str, Values]:
@@ -19,7 +19,10 @@ def read_tenants(admin: Admin) -> dict[str, Values]:
 
 
 def restore_tenants(admin: Admin, tenants: Mapping[str, Values]) -> list[str]:
-    """Returns the limits that are left out, with the reasons. Raises AdminError."""
+    """Create or update the tenants, and return a message for each limit that is skipped because restored topics exceed it.
+
+    Raises AdminError.
+    """
     problems = []
     for name, settings in tenants.items():
         resource = Resource(Kind.TENANT, name)

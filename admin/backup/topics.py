@@ -19,7 +19,7 @@ AT_ONCE = 8  # partitions: each has one block in memory
 
 
 def restore_topic(job: Job, target: Target) -> None:
-    """Raises AdminError."""
+    """Create one topic, write its records and apply its final settings, or continue an interrupted run. Raises AdminError."""
     name = target.topic.name
     if target.state is None:
         target.state = _begin(job, target)
@@ -36,7 +36,10 @@ def restore_topic(job: Job, target: Target) -> None:
 
 
 def _begin(job: Job, target: Target) -> dict[str, Any]:
-    """Create the topic, or prepare an empty one. The settings that it gets at the end are known before it is changed."""
+    """Create the topic, or prepare an existing empty one, and return its initial progress entry.
+
+    The final settings are saved before the topic is changed.
+    """
     name, effective = target.topic.name, target.topic.effective
     state = {
         "id": UNKNOWN_ID,
@@ -61,7 +64,7 @@ def _begin(job: Job, target: Target) -> dict[str, Any]:
 
 
 def _write(job: Job, target: Target, ends: Mapping[int, int]) -> None:
-    """The records that each partition lacks below these ends."""
+    """Write the records that each partition still lacks below its offset in `ends`."""
     name, folder = target.topic.name, job.catalogue.folder(target.source.name)
     stored, translate = _checked_ends(job, target, is_over=False), _translation(folder, target)
     with job.observer.progress(name, target.records) as advance, targets.writing(job.admin, name) as writing:
@@ -78,7 +81,7 @@ def _write(job: Job, target: Target, ends: Mapping[int, int]) -> None:
 
 
 def _translation(folder: Place, target: Target) -> Translate:
-    """For many offsets. It reads a partition once, when the first of them is needed."""
+    """Return a function that translates old offsets into restored ones. It reads a partition on first use, and caches it."""
 
     @lru_cache(AT_ONCE)
     def numbering(number: int) -> Numbering:
@@ -91,7 +94,7 @@ def _translation(folder: Place, target: Target) -> Translate:
 
 
 def _checked_ends(job: Job, target: Target, *, is_over: bool) -> dict[int, int]:
-    """How many records each partition has. Raises AdminError if another client has written some, too."""
+    """Return the number of records in each restored partition. Raises AdminError if another client has written some, too."""
     found = targets.ends(job.admin, target.topic.name, len(target.counts))
     for number, end in found.items():
         if end > target.counts[number] or (is_over and end < target.counts[number]):

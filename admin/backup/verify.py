@@ -1,4 +1,4 @@
-"""Reads every byte of a backup."""
+"""Verifies a backup by reading every byte of it."""
 
 from dataclasses import dataclass, field
 
@@ -13,7 +13,7 @@ __all__ = ["Findings", "check"]
 
 @dataclass(slots=True)
 class Findings:
-    """A backup is valid if there are no problems."""
+    """The result of verifying a backup: totals and problems. A backup is valid if there are no problems."""
 
     topics: int = 0
     records: int = 0
@@ -23,7 +23,7 @@ class Findings:
 
 
 def check(catalogue: Catalogue, observer: Observer = SILENT) -> Findings:
-    """Raises AdminError if there is no backup, or its first document is damaged."""
+    """Verify all documents and data files of a backup. Raises AdminError if there is no backup, or `backup.json` is damaged."""
     backup, found = catalogue.load(), Findings()
     if backup.finished_ms is None:
         found.problems.append(f"{catalogue.root} is not complete: no run of `quorumlog backup create` has succeeded")
