@@ -103,7 +103,8 @@ def find_route(method: str, raw_path: str, call: Call) -> tuple[Route, Call]:
     context = ""
     if path.startswith("/contexts/") and path.count("/") > 2:
         _, _, context, *rest = path.split("/")
-        context, path = unquote(context), "/" + "/".join(rest)
+        context = unquote(context)
+        path = "/" + "/".join(rest)
     is_known = False
     for pattern, route in PATTERNS:
         if match := pattern.fullmatch(path):

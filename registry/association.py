@@ -46,8 +46,8 @@ class Association:
     @property
     def value(self) -> dict[str, Any]:
         """The association as the JSON value of its record in `_schemas`."""
-        held = {name: value for name, value in self.body.items() if name != "updateTs"}
-        return {"tenant": "default"} | held | {"ts": self.changed_ms}
+        fields = {name: value for name, value in self.body.items() if name != "updateTs"}
+        return {"tenant": "default"} | fields | {"ts": self.changed_ms}
 
     @classmethod
     def read(cls, value: Mapping[str, Any]) -> "Association":

@@ -56,15 +56,16 @@ def reasons_against(
 
     With a compatibility group, such as `major`, versions matter only if their metadata have the same value for this property.
     """
-    level, new = level_of(config), parse(state, subject, schema)
+    level = level_of(config)
+    new = parse(state, subject, schema)
     reasons = _reserved(state, subject, schema, earlier[-1:]) if config.get("validateFields") is True else []
     if group := config.get("compatibilityGroup"):
         value = property_of(schema.metadata, group)
         earlier = [version for version in earlier if property_of(version.schema.metadata, group) == value]
     is_lenient = config.get("compatibilityPolicy") == LENIENT
     for version in reversed(earlier if level.is_transitive else earlier[-1:]):
-        if found := _compare(new, schema, parse(state, subject, version.schema), version, level, is_lenient=is_lenient):
-            reasons += found
+        if conflicts := _compare(new, schema, parse(state, subject, version.schema), version, level, is_lenient=is_lenient):
+            reasons += conflicts
             break
     is_strict = str(config.get("validateFields") is True).lower()
     return [*reasons, f"{{validateFields: '{is_strict}', compatibility: '{level.name}'}}"] if reasons else []
@@ -72,7 +73,8 @@ def reasons_against(
 
 def _reserved(state: State, subject: str, schema: Schema, latest: Sequence[Version]) -> list[str]:
     """Return the violations of reserved field names: a name that is no longer reserved, or a field that has such a name."""
-    names, parsed = _names(schema), parse(state, subject, schema)
+    names = _names(schema)
+    parsed = parse(state, subject, schema)
     missing = [name for version in latest for name in sorted(_names(version.schema) - names)]
     return [
         *(f"The new schema has reserved field {name} removed from its metadata which is present in the old schema's metadata."
@@ -93,17 +95,21 @@ def _compare(new: Parsed, schema: Schema, old: Parsed, version: Version, level: 
         return []
     if schema.type != version.schema.type:
         return ["Incompatible because of different schema type"]
-    found: list[tuple[Incompatibility, dict[str, str]]] = []
+    conflicts: list[tuple[Incompatibility, dict[str, str]]] = []
     try:
         if level.reads_old:
-            found += [(one, {"reader": "new", "writer": "old"}) for one in new.incompatibilities(old, is_lenient=is_lenient)]
+            conflicts += [
+                (conflict, {"reader": "new", "writer": "old"}) for conflict in new.incompatibilities(old, is_lenient=is_lenient)
+            ]
         if level.is_read:
-            found += [(one, {"reader": "old", "writer": "new"}) for one in old.incompatibilities(new, is_lenient=is_lenient)]
+            conflicts += [
+                (conflict, {"reader": "old", "writer": "new"}) for conflict in old.incompatibilities(new, is_lenient=is_lenient)
+            ]
     except RecursionError:
         raise invalid_schema("The schema has too many types within each other to be compared.") from None
     except ValueError as error:
         raise invalid_schema(f"The schema cannot be compared: {error}") from None
-    reasons = [one.text(**names) for one, names in found]
+    reasons = [conflict.text(**roles) for conflict, roles in conflicts]
     if not reasons:
         return []
     text = old.text if len(old.text) <= SHOWN_MAX else f"{old.text[:SHOWN_MAX]}..."

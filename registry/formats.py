@@ -38,15 +38,15 @@ def parse(state: State, subject: str, schema: Schema, *, is_new: bool = False, i
     `is_new` adds the checks for new schemas, and `is_strict` those of `validateFields`. Raises RegistryError.
     """
     _check_type(schema.type)
-    made = parsed(schema.type, schema.text, tuple(named_texts(state, subject, schema, is_new=is_new).items()))
+    parsed_schema = parsed(schema.type, schema.text, tuple(named_texts(state, subject, schema, is_new=is_new).items()))
     try:
         if is_new:
-            made.check_new()
+            parsed_schema.check_new()
         if is_strict:
-            made.check_strictly()
+            parsed_schema.check_strictly()
     except (ValueError, RecursionError) as error:
         raise _invalid(schema.type, error) from None
-    return made
+    return parsed_schema
 
 
 def stored_text(schema_type: str, made: Parsed, *, is_normal: bool) -> str:
@@ -88,31 +88,33 @@ def named_texts(state: State, subject: str, schema: Schema, *, is_new: bool = Fa
 
     Each comes after those that it references itself. Raises RegistryError.
     """
-    found: dict[str, str] = {}
+    texts: dict[str, str] = {}
     seen = set[str]()
 
-    def add(user: str, used: Schema) -> None:
-        for reference in used.references:
+    def add(referring_subject: str, referring: Schema) -> None:
+        for reference in referring.references:
             if reference.name in seen:
                 continue
             seen.add(reference.name)
             if len(seen) > REFERENCES_MAX:
                 raise invalid_schema(f"The schema refers to more than {REFERENCES_MAX} others.")
-            place = beside(user, reference.subject)
-            version = state.version(place, reference.version, with_deleted=not is_new)
+            referenced_subject = beside(referring_subject, reference.subject)
+            version = state.version(referenced_subject, reference.version, with_deleted=not is_new)
             if version is None:
-                raise _missing(place, reference.version)
-            if is_new and version.schema.type != used.type:
-                raise invalid_schema(f"{used.type} schemas cannot refer to {place}, which has {version.schema.type} schemas")
-            add(place, version.schema)
-            found[reference.name] = version.schema.text
+                raise _missing(referenced_subject, reference.version)
+            if is_new and version.schema.type != referring.type:
+                raise invalid_schema(
+                    f"{referring.type} schemas cannot refer to {referenced_subject}, which has {version.schema.type} schemas"
+                )
+            add(referenced_subject, version.schema)
+            texts[reference.name] = version.schema.text
 
     add(subject, schema)
     for reference in schema.references:  # also those whose name another one has
-        place = beside(subject, reference.subject)
-        if abs(reference.version) > VERSION_MAX or (is_new and state.version(place, reference.version) is None):
-            raise _missing(place, reference.version)
-    return found
+        referenced_subject = beside(subject, reference.subject)
+        if abs(reference.version) > VERSION_MAX or (is_new and state.version(referenced_subject, reference.version) is None):
+            raise _missing(referenced_subject, reference.version)
+    return texts
 
 
 def _missing(subject: str, version: int) -> RegistryError:

@@ -13,10 +13,11 @@ MARKED = re.compile(f'"{MARK}([-+.0-9E]+)"')
 
 def depth_of(value: Any) -> int:
     """Return how deeply objects and lists are nested in a JSON value."""
-    depth, level = 0, [value]
-    while level := [one for one in level if isinstance(one, dict | list)]:
+    depth = 0
+    level = [value]
+    while level := [item for item in level if isinstance(item, dict | list)]:
         depth += 1
-        level = [inner for one in level for inner in (one.values() if isinstance(one, dict) else one)]
+        level = [inner for container in level for inner in (container.values() if isinstance(container, dict) else container)]
     return depth
 
 

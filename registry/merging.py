@@ -30,21 +30,21 @@ def merged_metadata(older: str, newer: str) -> str:
     """Merge two JSON texts of metadata. Tags and properties of `newer` replace those with the same name."""
     if not older or not newer:
         return newer or older
-    one, other = json.loads(older), json.loads(newer)
-    made: dict[str, Any] = {name: one.get(name, {}) | other.get(name, {}) for name in ("tags", "properties")}
-    return metadata_text(made | {"sensitive": sorted({*one.get("sensitive", ()), *other.get("sensitive", ())})})
+    old, new = json.loads(older), json.loads(newer)
+    merged: dict[str, Any] = {name: old.get(name, {}) | new.get(name, {}) for name in ("tags", "properties")}
+    return metadata_text(merged | {"sensitive": sorted({*old.get("sensitive", ()), *new.get("sensitive", ())})})
 
 
 def merged_rules(older: str, newer: str) -> str:
     """Merge two JSON texts of rule sets. Rules of `newer` replace those with the same name."""
     if not older or not newer:
         return newer or older
-    one, other = json.loads(older), json.loads(newer)
-    made = {}
+    old, new = json.loads(older), json.loads(newer)
+    merged = {}
     for kind in RULES:
-        replaced = {rule.get("name") for rule in other.get(kind, ())}
-        made[kind] = [rule for rule in one.get(kind, ()) if rule.get("name") not in replaced] + other.get(kind, [])
-    return rule_set_text(made | {"enableAt": other.get("enableAt", one.get("enableAt"))})
+        replaced = {rule.get("name") for rule in new.get(kind, ())}
+        merged[kind] = [rule for rule in old.get(kind, ()) if rule.get("name") not in replaced] + new.get(kind, [])
+    return rule_set_text(merged | {"enableAt": new.get("enableAt", old.get("enableAt"))})
 
 
 def completed(
@@ -75,23 +75,25 @@ def property_of(metadata: str, name: str) -> str | None:
 
 def without_version(metadata: str) -> str:
     """Return the JSON text of the metadata without the version number; `{}` if nothing else remains."""
-    made = json.loads(metadata or "{}")
-    made["properties"] = {name: value for name, value in made.get("properties", {}).items() if name != VERSION}
-    return metadata_text(made)
+    parts = json.loads(metadata or "{}")
+    parts["properties"] = {name: value for name, value in parts.get("properties", {}).items() if name != VERSION}
+    return metadata_text(parts)
 
 
 def rules_meaning(rule_set: str) -> object:
     """Return a value for comparing rule sets that ignores the order of keys and tags, and explicit defaults."""
     if not rule_set:
         return None
-    made = json.loads(rule_set)
+    rules = json.loads(rule_set)
     for kind in RULES:
-        made[kind] = [_without_defaults(rule | {"tags": set(map(str, rule.get("tags") or ()))}) for rule in made.get(kind) or ()]
-    return _without_defaults(made)
+        rules[kind] = [
+            _without_defaults(rule | {"tags": set(map(str, rule.get("tags") or ()))}) for rule in rules.get(kind) or ()
+        ]
+    return _without_defaults(rules)
 
 
 def _without_defaults(value: Mapping[str, Any]) -> dict[str, Any]:
-    return {key: held for key, held in value.items() if (held or held == "") and held != DEFAULTS.get(key)}
+    return {key: member for key, member in value.items() if (member or member == "") and member != DEFAULTS.get(key)}
 
 
 def is_same(one: Schema, other: Schema) -> bool:

@@ -50,16 +50,16 @@ def read_key(data: bytes) -> Key:
 
 def written_key(key: Key) -> bytes:
     """Encode a key as the same bytes that Confluent's registry writes, because compaction compares them."""
-    made: dict[str, Any] = {"keytype": key.kind}
+    fields: dict[str, Any] = {"keytype": key.kind}
     if key.kind == ASSOCIATION:
-        return written(made | {"tenant": TENANT} | dict(zip(KEY_FIELDS, json.loads(key.subject), strict=True)) | {"magic": 0})
+        return written(fields | {"tenant": TENANT} | dict(zip(KEY_FIELDS, json.loads(key.subject), strict=True)) | {"magic": 0})
     if key.kind == CONTEXT:
-        made |= {"tenant": TENANT, "context": key.subject}
+        fields |= {"tenant": TENANT, "context": key.subject}
     elif key.subject or key.kind == SCHEMA:
-        made["subject"] = key.subject
+        fields["subject"] = key.subject
     if key.kind == SCHEMA:
-        made["version"] = key.version
-    return written(made | {"magic": 1 if key.kind == SCHEMA else 0})
+        fields["version"] = key.version
+    return written(fields | {"magic": 1 if key.kind == SCHEMA else 0})
 
 
 def written(value: Mapping[str, Any]) -> bytes:
@@ -69,8 +69,8 @@ def written(value: Mapping[str, Any]) -> bytes:
 
 def schema_value(version: Version, *, is_deleted: bool = False) -> bytes:
     """Encode the value of the SCHEMA record for a version."""
-    made = {"subject": version.subject, "version": version.number, "id": version.id} | version.schema.body
-    return written(made | {"deleted": is_deleted, "ts": version.made_ms} | ({EXACT: True} if version.is_exact else {}))
+    fields = {"subject": version.subject, "version": version.number, "id": version.id} | version.schema.body
+    return written(fields | {"deleted": is_deleted, "ts": version.made_ms} | ({EXACT: True} if version.is_exact else {}))
 
 
 def read_schema(value: Mapping[str, Any]) -> Schema:
@@ -78,7 +78,8 @@ def read_schema(value: Mapping[str, Any]) -> Schema:
 
     Raises ValueError, KeyError, TypeError or AttributeError.
     """
-    text, schema_type = value.get("schema") or "", value.get("schemaType") or AVRO
+    text = value.get("schema") or ""
+    schema_type = value.get("schemaType") or AVRO
     if not isinstance(text, str) or not isinstance(schema_type, str):
         raise ValueError("schema and schemaType must be texts")
     return Schema(
@@ -94,6 +95,8 @@ def _references(given: Any) -> tuple[Reference, ...]:
     if given is None:
         return ()
     try:
-        return tuple(Reference(str(one["name"]), str(one["subject"]), int(one["version"])) for one in given)
+        return tuple(
+            Reference(str(reference["name"]), str(reference["subject"]), int(reference["version"])) for reference in given
+        )
     except (ValueError, KeyError, TypeError, OverflowError):
         raise ValueError("references must be a list of objects with a name, a subject and the number of a version") from None

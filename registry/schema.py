@@ -43,14 +43,14 @@ class Schema:
     @property
     def body(self) -> dict[str, Any]:
         """The schema as a JSON object for responses and records. As in older registries, `schemaType` is left out for Avro."""
-        made: dict[str, Any] = {} if self.type == AVRO else {"schemaType": self.type}
+        fields: dict[str, Any] = {} if self.type == AVRO else {"schemaType": self.type}
         if self.references:
-            made["references"] = [reference.body for reference in self.references]
+            fields["references"] = [reference.body for reference in self.references]
         if self.metadata:
-            made["metadata"] = json.loads(self.metadata)
+            fields["metadata"] = json.loads(self.metadata)
         if self.rule_set:
-            made["ruleSet"] = json.loads(self.rule_set)
-        return made | {"schema": self.text}
+            fields["ruleSet"] = json.loads(self.rule_set)
+        return fields | {"schema": self.text}
 
     @property
     def guid(self) -> str:
@@ -83,14 +83,14 @@ def metadata_text(value: Any) -> str:
     """Validate metadata, and return their canonical JSON text for `Schema.metadata`; empty for None. Raises ValueError."""
     parts = _object(value, "metadata")
     properties, tags = _object(parts.get("properties"), "properties"), _object(parts.get("tags"), "tags")
-    if not all(isinstance(held, str) for held in properties.values()):
+    if not all(isinstance(text, str) for text in properties.values()):
         raise ValueError("properties must have texts as values")
-    made = {
+    metadata = {
         "properties": properties,
         "tags": {name: _set(texts, f"the tags of {name}") for name, texts in tags.items()},
         "sensitive": _set(parts.get("sensitive"), "sensitive"),
     }
-    return _text({name: held for name, held in made.items() if held}, is_sorted=True) if value is not None else ""
+    return _text({name: part for name, part in metadata.items() if part}, is_sorted=True) if value is not None else ""
 
 
 def _set(texts: Any, name: str) -> list[str]:
@@ -131,8 +131,8 @@ def _text(value: Mapping[str, Any], *, is_sorted: bool) -> str:
 
 def _without_nulls(value: Any) -> Any:
     if isinstance(value, Mapping):
-        return {key: _without_nulls(held) for key, held in value.items() if held is not None}
-    return [_without_nulls(held) for held in value] if isinstance(value, list) else value
+        return {key: _without_nulls(member) for key, member in value.items() if member is not None}
+    return [_without_nulls(item) for item in value] if isinstance(value, list) else value
 
 
 def _metadata_texts(metadata: Mapping[str, Any]) -> Iterable[str]:

@@ -46,32 +46,32 @@ class State:
 
     def versions(self, subject: str, *, with_deleted: bool = False) -> list[Version]:
         """Return the versions of a subject in ascending order."""
-        held = self.subjects.get(subject, Map())
-        return [held[number] for number in sorted(held) if with_deleted or not held[number].is_deleted]
+        by_number = self.subjects.get(subject, Map())
+        return [by_number[number] for number in sorted(by_number) if with_deleted or not by_number[number].is_deleted]
 
     def version(self, subject: str, number: int, *, with_deleted: bool = False) -> Version | None:
         """Return a version of a subject, or None. The number -1 means the latest version that is not deleted."""
         if number == -1:
-            found = self.versions(subject)
-            return found[-1] if found else None
-        one = self.subjects.get(subject, Map()).get(number)
-        return None if one is None or (one.is_deleted and not with_deleted) else one
+            versions = self.versions(subject)
+            return versions[-1] if versions else None
+        version = self.subjects.get(subject, Map()).get(number)
+        return None if version is None or (version.is_deleted and not with_deleted) else version
 
     def having_id(self, context: str, schema_id: int) -> list[Version]:
         """Return all versions whose schema has this id in the context, also deleted ones, sorted by subject and number."""
-        places = self.places.get((context, schema_id), Map())
-        return [self.subjects[subject][number] for subject, number in sorted(places)]
+        version_keys = self.places.get((context, schema_id), Map())
+        return [self.subjects[subject][number] for subject, number in sorted(version_keys)]
 
     def referring_to(self, subject: str, number: int, *, with_deleted: bool) -> list[Version]:
         """Return the versions whose schemas reference this version."""
-        places = sorted(self.referring.get((subject, number), Map()))
-        found = (self.subjects[other][version] for other, version in places)
-        return [one for one in found if with_deleted or not one.is_deleted]
+        version_keys = sorted(self.referring.get((subject, number), Map()))
+        versions = (self.subjects[referring_subject][version] for referring_subject, version in version_keys)
+        return [version for version in versions if with_deleted or not version.is_deleted]
 
     def associated(self, subject: str, *, lifecycle: str = "") -> bool:
         """Return whether a topic is associated with the subject. If `lifecycle` is given, only such associations count."""
-        found = (one.lifecycle for one in self.associations.values() if one.subject == subject)
-        return any(lifecycle in ("", one) for one in found)
+        lifecycles = (association.lifecycle for association in self.associations.values() if association.subject == subject)
+        return any(lifecycle in ("", present) for present in lifecycles)
 
     def record(self, key: Key, value: bytes | None) -> Record:
         """Build a record for `_schemas`.
@@ -120,10 +120,13 @@ class State:
                 made_ms = int(value.get("ts") or 0)
                 return bare._with(Version(subject, key.version, int(value["id"]), read_schema(value), deleted, made_ms, exact))
             case "DELETE_SUBJECT" if value is not None:
-                held = {number: _until(one, int(value["version"])) for number, one in self.subjects.get(subject, Map()).items()}
-                return replace(self, subjects=self.subjects.set(subject, Map(held))) if held else self
+                versions = {
+                    number: _deleted_up_to(version, int(value["version"]))
+                    for number, version in self.subjects.get(subject, Map()).items()
+                }
+                return replace(self, subjects=self.subjects.set(subject, Map(versions))) if versions else self
             case "CONFIG":
-                config = None if value is None else {name: held for name, held in value.items() if name != "subject"}
+                config = None if value is None else {name: setting for name, setting in value.items() if name != "subject"}
                 return replace(self, configs=self.configs.put(subject, config))
             case "MODE":
                 return replace(self, modes=self.modes.put(subject, None if value is None else str(value["mode"])))
@@ -139,15 +142,18 @@ class State:
 
     def _with(self, version: Version) -> "State":
         """Return the state with the version added to its subject and to all indexes."""
-        context, place, guid = context_of(version.subject), (version.subject, version.number), version.schema.guid
-        held = self.subjects.get(version.subject, Map()).set(version.number, version)
-        places = self.places.get((context, version.id), Map()).set(place, None)
-        referring, gone = self.referring, _gone_key(context, version.schema.type, guid)
-        for other in _referenced(version):
-            referring = referring.set(other, referring.get(other, Map()).set(place, None))
+        context = context_of(version.subject)
+        version_key = (version.subject, version.number)
+        guid = version.schema.guid
+        versions = self.subjects.get(version.subject, Map()).set(version.number, version)
+        places = self.places.get((context, version.id), Map()).set(version_key, None)
+        referring = self.referring
+        gone = _gone_key(context, version.schema.type, guid)
+        for referenced in _referenced(version):
+            referring = referring.set(referenced, referring.get(referenced, Map()).set(version_key, None))
         return replace(
             self,
-            subjects=self.subjects.set(version.subject, held),
+            subjects=self.subjects.set(version.subject, versions),
             ids=self.ids.set((context, version.schema), version.id),
             places=self.places.set((context, version.id), places),
             guids=self.guids.set(guid, self.guids.get(guid, Map()).set((context, version.id), None)),
@@ -161,22 +167,23 @@ class State:
         version = self.subjects.get(subject, Map()).get(number)
         if version is None:
             return self
-        context, place = context_of(subject), (subject, number)
+        context = context_of(subject)
+        version_key = (subject, number)
         referring = self.referring
-        for other in _referenced(version):
-            referring = _shrunk(referring, other, place)
-        places = _shrunk(self.places, (context, version.id), place)
+        for referenced in _referenced(version):
+            referring = _without_entry(referring, referenced, version_key)
+        places = _without_entry(self.places, (context, version.id), version_key)
         is_gone = (context, version.id) not in places
         is_id_gone = is_gone and self.ids.get((context, version.schema)) == version.id
         guid = version.schema.guid
         gone = _gone_key(context, version.schema.type, guid)
         return replace(
             self,
-            subjects=_shrunk(self.subjects, subject, number),
+            subjects=_without_entry(self.subjects, subject, number),
             ids=self.ids.delete((context, version.schema)) if is_id_gone else self.ids,
             places=places,
             gone_ids=self.gone_ids.set(gone, version.id) if is_id_gone else self.gone_ids,
-            guids=_shrunk(self.guids, guid, (context, version.id)) if is_gone else self.guids,
+            guids=_without_entry(self.guids, guid, (context, version.id)) if is_gone else self.guids,
             referring=referring,
         )
 
@@ -187,14 +194,14 @@ def _gone_key(context: str, schema_type: str, guid: str) -> str:
 
 def _referenced(version: Version) -> list[SubjectVersion]:
     """Return the versions that a version references, each once even if two references lead to it."""
-    return sorted({(beside(version.subject, one.subject), one.version) for one in version.schema.references})
+    return sorted({(beside(version.subject, reference.subject), reference.version) for reference in version.schema.references})
 
 
-def _until(version: Version, number: int) -> Version:
+def _deleted_up_to(version: Version, number: int) -> Version:
     """Return the version soft-deleted if its number is at most `number`, and unchanged otherwise."""
     return replace(version, is_deleted=True) if version.number <= number else version
 
 
-def _shrunk(held: Map[K, Map[Any, Any]], key: K, inner: Any) -> Map[K, Map[Any, Any]]:
+def _without_entry(outer: Map[K, Map[Any, Any]], key: K, inner: Any) -> Map[K, Map[Any, Any]]:
     """Return nested maps without the entry `[key][inner]`. An inner map that becomes empty is removed too."""
-    return held.put(key, held[key].delete(inner) or None)
+    return outer.put(key, outer[key].delete(inner) or None)

@@ -32,22 +32,23 @@ Tags = Mapping[TagTarget, Iterable[str]]
 
 def requested_tags(value: Any) -> dict[TagTarget, tuple[str, ...]]:
     """Parse a request's list of tags to add or remove, by target. Raises ValueError, KeyError, TypeError or AttributeError."""
-    found: dict[TagTarget, tuple[str, ...]] = {}
-    for one in value or ():
-        entity, tags = one["schemaEntity"], one.get("tags") or []
+    by_target: dict[TagTarget, tuple[str, ...]] = {}
+    for entry in value or ():
+        entity = entry["schemaEntity"]
+        tags = entry.get("tags") or []
         if not isinstance(tags, list) or not all(isinstance(tag, str) for tag in tags):
             raise ValueError("tags must be a list of texts")
-        place = TagTarget(str(entity["entityPath"]), str(entity["entityType"]).lower())
-        if place.kind not in (RECORD, FIELD) or not place.path:
-            raise ValueError(f"entityType must be {RECORD} or {FIELD}, not {place.kind!r:.99}")
-        found[place] = found.get(place, ()) + tuple(tags)
-    return found
+        target = TagTarget(str(entity["entityPath"]), str(entity["entityType"]).lower())
+        if target.kind not in (RECORD, FIELD) or not target.path:
+            raise ValueError(f"entityType must be {RECORD} or {FIELD}, not {target.kind!r:.99}")
+        by_target[target] = by_target.get(target, ()) + tuple(tags)
+    return by_target
 
 
 def changed(present: Iterable[str], place: TagTarget, added: Tags, removed: Tags) -> list[str]:
     """Return the tags of one target after the additions and removals: each once, in the order in which they were added."""
-    left = set(removed.get(place, ()))
-    return [tag for tag in dict.fromkeys((*present, *added.get(place, ()))) if tag not in left]
+    to_remove = set(removed.get(place, ()))
+    return [tag for tag in dict.fromkeys((*present, *added.get(place, ()))) if tag not in to_remove]
 
 
 def tags_of(properties: Any) -> list[str]:

@@ -13,16 +13,18 @@ from .subjects import name_in_context
 
 def check_limits(state: State, records: Iterable[Record], tenants: Tenants) -> None:
     """Raise RegistryError if the records take a tenant beyond its limit. A tenant that is beyond it already can still delete."""
-    after, limited = state, dict[str, Tenant]()
+    after = state
+    limited = dict[str, Tenant]()
     for key, value in records if tenants.by_name else ():
         tenant = tenants.owner(name_in_context(read_key(key).subject))
         if tenant is not None and SCHEMAS_MAX in tenant.numbers:
             after, limited[tenant.name] = after.replay(key, value), tenant
     for tenant in limited.values():
-        held, most = _counts(state, tenant), tenant.numbers[SCHEMAS_MAX]
+        before = _counts(state, tenant)
+        limit = tenant.numbers[SCHEMAS_MAX]
         for kind, count in _counts(after, tenant).items():
-            if count > max(most, held[kind]):
-                raise not_permitted(f"Tenant '{tenant.name}' would have {count} {kind}; {SCHEMAS_MAX} is {most}.")
+            if count > max(limit, before[kind]):
+                raise not_permitted(f"Tenant '{tenant.name}' would have {count} {kind}; {SCHEMAS_MAX} is {limit}.")
 
 
 def _counts(state: State, tenant: Tenant) -> dict[str, int]:
@@ -32,6 +34,8 @@ def _counts(state: State, tenant: Tenant) -> dict[str, int]:
         return name_in_context(subject).startswith(tenant.prefix)
 
     return {
-        "schemas, including soft-deleted ones": sum(len(held) for subject, held in state.subjects.items() if is_own(subject)),
+        "schemas, including soft-deleted ones": sum(
+            len(versions) for subject, versions in state.subjects.items() if is_own(subject)
+        ),
         "subjects with settings": sum(map(is_own, {*state.configs, *state.modes})),
     }

@@ -67,24 +67,27 @@ def _property_changes(compare: Compare, reader: Shape, writer: Shape, name: str,
 def _other_changes(compare: Compare, reader: Shape, writer: Shape, place: str) -> Iterator[Incompatibility]:
     """Yield the incompatibilities in `patternProperties`, `additionalProperties` and `propertyNames`."""
     accepted, given = reader.named("patternProperties"), writer.named("patternProperties")
-    other, given_other = reader.one("additionalProperties"), writer.one("additionalProperties")
-    where = below(place, "patternProperties")
+    reader_additional, writer_additional = reader.one("additionalProperties"), writer.one("additionalProperties")
+    path = below(place, "patternProperties")
     for pattern, demanded in accepted.items():
         if pattern in given:
-            yield from compare(demanded, given[pattern], where)
+            yield from compare(demanded, given[pattern], path)
             continue
-        for schema in (given_other, *(shape for old, shape in given.items() if _can_overlap(pattern, old))):
-            yield from compare(demanded, schema, where)
+        for schema in (
+            writer_additional,
+            *(shape for writer_pattern, shape in given.items() if _can_overlap(pattern, writer_pattern)),
+        ):
+            yield from compare(demanded, schema, path)
     for pattern in (pattern for pattern in given if pattern not in accepted):
-        yield from compare(other, given[pattern], where)
-    where = below(place, "additionalProperties")
-    if found := compare(other, given_other, where):
-        if other.accepts_nothing:
-            yield different("ADDITIONAL_PROPERTIES_REMOVED", where, "documents can have others")
-        elif given_other.accepts_all:
-            yield different("ADDITIONAL_PROPERTIES_NARROWED", where, "documents can have others of any type")
+        yield from compare(reader_additional, given[pattern], path)
+    path = below(place, "additionalProperties")
+    if reasons := compare(reader_additional, writer_additional, path):
+        if reader_additional.accepts_nothing:
+            yield different("ADDITIONAL_PROPERTIES_REMOVED", path, "documents can have others")
+        elif writer_additional.accepts_all:
+            yield different("ADDITIONAL_PROPERTIES_NARROWED", path, "documents can have others of any type")
         else:
-            yield from found
+            yield from reasons
     names = writer.one("propertyNames")
     if "propertyNames" in reader.inner and compare(reader.one("propertyNames"), names, place):
         texts = Shape(names.values | {"type": names.values.get("type", {"string"}) & frozenset({"string"})}, names.inner)
@@ -126,9 +129,9 @@ def _matching(shape: Shape, name: str) -> tuple[list[Shape], dict[str, Shape]]:
     return matching, unknown
 
 
-def _can_overlap(pattern: str, other: str) -> bool:
+def _can_overlap(pattern: str, other_pattern: str) -> bool:
     """Return whether one name might match both patterns, judging only by their literal prefixes."""
-    first, second = _prefix(pattern), _prefix(other)
+    first, second = _prefix(pattern), _prefix(other_pattern)
     return first.startswith(second) or second.startswith(first)
 
 

@@ -72,7 +72,8 @@ class _Comparison:
             yield from _entered(oneof, writer, f"{place}/{oneof.name}")
 
     def _fields(self, reader: Descriptor, writer: Descriptor, place: str) -> Iterator[Incompatibility]:
-        new, old = reader.fields_by_number, writer.fields_by_number
+        new = reader.fields_by_number
+        old = writer.fields_by_number
         for number, field in old.items():
             if number in new:
                 yield from self._field(new[number], field, f"{place}/{number}")
@@ -85,7 +86,8 @@ class _Comparison:
                 yield _different("REQUIRED_FIELD_ADDED", f"{place}/{number}", f"{field.name} is required")
 
     def _field(self, reader: FieldDescriptor, writer: FieldDescriptor, place: str) -> Iterator[Incompatibility]:
-        new, old = ENCODINGS[reader.type], ENCODINGS[writer.type]
+        new = ENCODINGS[reader.type]
+        old = ENCODINGS[writer.type]
         if new != old:
             is_scalar = reader.message_type is None and writer.message_type is None
             yield _different("FIELD_SCALAR_KIND_CHANGED" if is_scalar else "FIELD_KIND_CHANGED", place, f"{old} is now {new}")
@@ -109,16 +111,16 @@ class _Comparison:
 
 def _entered(oneof: OneofDescriptor, writer: Descriptor, place: str) -> Iterator[Incompatibility]:
     """Yield an incompatibility if the reader's `oneof` has fields that the writer could set together."""
-    homes = defaultdict[str, list[str]](list)
+    by_old_oneof = defaultdict[str, list[str]](list)
     for field in oneof.fields:
         old = writer.fields_by_number.get(field.number)
         if old is not None:
-            home = _oneof(old)
-            homes["" if home is None else home.name].append(field.name)
-    if len(homes) > 1:
+            old_oneof = _oneof(old)
+            by_old_oneof["" if old_oneof is None else old_oneof.name].append(field.name)
+    if len(by_old_oneof) > 1:
         yield _different("FIELD_MOVED_TO_EXISTING_ONEOF", place, "its fields could be set together")
-    elif len(homes[""]) > 1:
-        yield _different("MULTIPLE_FIELDS_MOVED_TO_ONEOF", place, f"{', '.join(homes[''])} could be set together")
+    elif len(by_old_oneof[""]) > 1:
+        yield _different("MULTIPLE_FIELDS_MOVED_TO_ONEOF", place, f"{', '.join(by_old_oneof[''])} could be set together")
 
 
 def _oneofs(message: Descriptor) -> Iterable[OneofDescriptor]:

@@ -40,12 +40,12 @@ class Messages:
 
     def _kinds_at(self, indexes: tuple[int, ...]) -> list[type[Message]]:
         """Return the classes of the messages that the indexes can mean."""
-        found = self._kinds.get(indexes)
-        if found is None:
-            found = [GetMessageClass(one) for one in messages_at(self._file, indexes)]
-            if found:
-                self._kinds[indexes] = found
-        return found
+        classes = self._kinds.get(indexes)
+        if classes is None:
+            classes = [GetMessageClass(descriptor) for descriptor in messages_at(self._file, indexes)]
+            if classes:
+                self._kinds[indexes] = classes
+        return classes
 
 
 def likely_message(file: FileDescriptor, indexes: Sequence[int], data: bytes) -> Message:
@@ -53,17 +53,17 @@ def likely_message(file: FileDescriptor, indexes: Sequence[int], data: bytes) ->
 
     Raises ValueError.
     """
-    kinds = [one for one in messages_at(file, indexes) if not one.GetOptions().map_entry]
+    kinds = [descriptor for descriptor in messages_at(file, indexes) if not descriptor.GetOptions().map_entry]
     if not kinds:
         raise ValueError(f"the schema has no message {list(indexes)}")
-    found = []
+    decoded = []
     for kind in kinds:
         with suppress(DecodeError):
-            found.append(GetMessageClass(kind).FromString(data))
-            found[-1].DiscardUnknownFields()
-    if not found:
+            decoded.append(GetMessageClass(kind).FromString(data))
+            decoded[-1].DiscardUnknownFields()
+    if not decoded:
         raise ValueError(f"the data are no {kinds[0].full_name}")
-    return found[0] if len(found) == 1 else max(found, key=lambda one: len(one.SerializePartialToString()))
+    return decoded[0] if len(decoded) == 1 else max(decoded, key=lambda message: len(message.SerializePartialToString()))
 
 
 def messages_at(file: FileDescriptor, indexes: Sequence[int]) -> list[Descriptor]:
@@ -75,26 +75,28 @@ def messages_at(file: FileDescriptor, indexes: Sequence[int]) -> list[Descriptor
     not. The stored text has the maps and groups of a message first, but its author can have put them between other messages.
     """
     likely = [_message_at(file, indexes, with_maps=with_maps) for with_maps in (True, False)]
-    found = [one for one in [_message_at(file, indexes[:1], with_maps=True)] if one is not None]
+    possible = [descriptor for descriptor in [_message_at(file, indexes[:1], with_maps=True)] if descriptor is not None]
     for index in indexes[1:]:
-        found = [inner for one in found for inner in _moved(one, index)]
-    return [one for one in dict.fromkeys((*likely, *found)) if one is not None]
+        possible = [inner for descriptor in possible for inner in _moved(descriptor, index)]
+    return [descriptor for descriptor in dict.fromkeys((*likely, *possible)) if descriptor is not None]
 
 
 def _moved(message: Descriptor, index: int) -> list[Descriptor]:
     """Return the nested messages that could have this index if the author put some maps and groups after them."""
     groups = {field.message_type for field in message.fields if field.type == field.TYPE_GROUP}
-    others = [one for one in message.nested_types if not one.GetOptions().map_entry and one not in groups]
-    return others[max(index - len(message.nested_types) + len(others), 0) : max(index + 1, 0)]
+    declared = [
+        descriptor for descriptor in message.nested_types if not descriptor.GetOptions().map_entry and descriptor not in groups
+    ]
+    return declared[max(index - len(message.nested_types) + len(declared), 0) : max(index + 1, 0)]
 
 
 def _message_at(file: FileDescriptor, indexes: Sequence[int], *, with_maps: bool) -> Descriptor | None:
     """Return the message at these indexes, or None. `with_maps` says whether the entry types of maps are counted."""
-    found: Descriptor | None = None
+    message: Descriptor | None = None
     within = list(file.message_types_by_name.values())
     for index in indexes:
         if not 0 <= index < len(within):
             return None
-        found = within[index]
-        within = [one for one in found.nested_types if with_maps or not one.GetOptions().map_entry]
-    return found
+        message = within[index]
+        within = [descriptor for descriptor in message.nested_types if with_maps or not descriptor.GetOptions().map_entry]
+    return message

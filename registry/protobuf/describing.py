@@ -50,34 +50,39 @@ MESSAGE_SET = Option("message_set_wire_format", Word("true"))  # such a message 
 
 def described(file: File, name: str, names: Names) -> tuple[FileDescriptorProto, list[Placed]]:
     """Build the descriptor of a file, and return it with the options that are still to be set. Raises ProtobufError."""
-    made = FileDescriptorProto(name=name, package=file.package or None, syntax=None if file.syntax == "proto2" else file.syntax)
+    descriptor = FileDescriptorProto(
+        name=name, package=file.package or None, syntax=None if file.syntax == "proto2" else file.syntax
+    )
     if file.syntax == "editions":
         if not HAS_EDITIONS:
             raise ProtobufError("editions need the package protobuf 5 or later, and an older one is installed")
         if not file.edition.isdecimal() or f"EDITION_{file.edition}" not in Edition.keys():  # noqa: SIM118 - no dictionary
             raise ProtobufError(f"the installed package protobuf does not know the edition {file.edition[:40]!r}")
-        made.edition = Edition.Value(f"EDITION_{file.edition}")
+        descriptor.edition = Edition.Value(f"EDITION_{file.edition}")
     describer = _Describer(file, names)
-    for one in file.imports:
-        if one.kind == "option":
+    for imported in file.imports:
+        if imported.kind == "option":
             describer.need_2024("import option")
-            made.option_dependency.append(one.name)
+            descriptor.option_dependency.append(imported.name)
             continue
-        if one.kind:
-            (made.public_dependency if one.kind == "public" else made.weak_dependency).append(len(made.dependency))
-        made.dependency.append(one.name)
-    describer.place(made, file.package, "", options_in(file.elements))
+        if imported.kind:
+            (descriptor.public_dependency if imported.kind == "public" else descriptor.weak_dependency).append(
+                len(descriptor.dependency)
+            )
+        descriptor.dependency.append(imported.name)
+    describer.place(descriptor, file.package, "", options_in(file.elements))
     for element in file.elements:
         if isinstance(element, Block):
-            describer.block(made, element, file.package)
-    return made, describer.placed
+            describer.block(descriptor, element, file.package)
+    return descriptor, describer.placed
 
 
 class _Describer:
     """The builder of one file's descriptor. It collects the options of the parts in `placed`."""
 
     def __init__(self, file: File, names: Names) -> None:
-        self._file, self._names = file, names
+        self._file = file
+        self._names = names
         self.placed: list[Placed] = []
 
     def place(self, made: Any, scope: str, name: str, options: Sequence[Option]) -> None:
@@ -98,108 +103,117 @@ class _Describer:
             for field in _fields(block):
                 self._field(parent, parent.extension.add(extendee=self._type_name(block.name, scope)), field, scope)
             return
-        made: Any
+        descriptor: Any
         if block.kind == "message":
-            made = _messages(parent).add(name=block.name)
-            self._message(made, block.elements, scope)
+            descriptor = _messages(parent).add(name=block.name)
+            self._message(descriptor, block.elements, scope)
         elif block.kind == "enum":
-            made = parent.enum_type.add(name=block.name)
-            self._enum(made, block.elements, scope)
+            descriptor = parent.enum_type.add(name=block.name)
+            self._enum(descriptor, block.elements, scope)
         elif block.kind == "oneof":
-            made = parent.oneof_decl.add(name=block.name)
+            descriptor = parent.oneof_decl.add(name=block.name)
             for field in _fields(block):
                 self._field(parent, parent.field.add(oneof_index=len(parent.oneof_decl) - 1), field, scope)
         else:
-            made = parent.service.add(name=block.name)
-            for method in (one for one in block.elements if isinstance(one, Method)):
-                self._method(made.method.add(name=method.name), method, within(scope, block.name))
+            descriptor = parent.service.add(name=block.name)
+            for method in (element for element in block.elements if isinstance(element, Method)):
+                self._method(descriptor.method.add(name=method.name), method, within(scope, block.name))
         if block.visibility:
             self.need_2024(block.visibility)
-            made.visibility = VISIBILITIES[block.visibility]
-        self.place(made, scope, block.name, options_in(block.elements))
+            descriptor.visibility = VISIBILITIES[block.visibility]
+        self.place(descriptor, scope, block.name, options_in(block.elements))
 
-    def _message(self, made: DescriptorProto, elements: Sequence[Element], outer: str) -> None:
-        scope = within(outer, made.name)
+    def _message(self, descriptor: DescriptorProto, elements: Sequence[Element], outer: str) -> None:
+        scope = within(outer, descriptor.name)
         highest = ENUM_MAX - 1 if MESSAGE_SET in options_in(list(elements)) else NUMBER_MAX
         for element in elements:
             match element:
                 case Field():
-                    self._field(made, made.field.add(), element, scope)
+                    self._field(descriptor, descriptor.field.add(), element, scope)
                 case Block():
-                    self.block(made, element, scope)
+                    self.block(descriptor, element, scope)
                 case Ranges():
-                    made.reserved_name.extend(_reserved_names(element))
-                    ranges: Any = made.reserved_range if element.kind == "reserved" else made.extension_range
+                    descriptor.reserved_name.extend(_reserved_names(element))
+                    ranges: Any = descriptor.reserved_range if element.kind == "reserved" else descriptor.extension_range
                     for first, last in _ranges(element, highest):
-                        self.place(ranges.add(start=first, end=last + 1), outer, f"{made.name}.{first}", element.options)
-        _add_presence(made)
+                        self.place(ranges.add(start=first, end=last + 1), outer, f"{descriptor.name}.{first}", element.options)
+        _add_presence(descriptor)
 
-    def _field(self, parent: Any, made: FieldDescriptorProto, field: Field, scope: str) -> None:
-        made.name, made.number, made.label = field.name, field.number, LABELS.get(field.label, OPTIONAL)
+    def _field(self, parent: Any, descriptor: FieldDescriptorProto, field: Field, scope: str) -> None:
+        descriptor.name = field.name
+        descriptor.number = field.number
+        descriptor.label = LABELS.get(field.label, OPTIONAL)
         if field.label == "optional" and self._file.syntax == "proto3":
-            made.proto3_optional = True
+            descriptor.proto3_optional = True
         if field.body is not None:
-            made.name, made.type, made.type_name = field.name.lower(), made.TYPE_GROUP, f".{within(scope, field.name)}"
+            descriptor.name = field.name.lower()
+            descriptor.type = descriptor.TYPE_GROUP
+            descriptor.type_name = f".{within(scope, field.name)}"
             group = _messages(parent).add(name=field.name)
             self._message(group, field.body, scope)
             self.place(group, scope, field.name, options_in(field.body))
         elif field.key:
             self._map(_messages(parent).add(name=entry_name(field.name)), field, scope)
-            made.label, made.type = made.LABEL_REPEATED, made.TYPE_MESSAGE
-            made.type_name = f".{within(scope, entry_name(field.name))}"
+            descriptor.label = descriptor.LABEL_REPEATED
+            descriptor.type = descriptor.TYPE_MESSAGE
+            descriptor.type_name = f".{within(scope, entry_name(field.name))}"
         else:
-            self._set_type(made, field.type, scope)
+            self._set_type(descriptor, field.type, scope)
         others = []
         for option in field.options:
             if option.name == "default" and not field.key:
-                made.default_value = default_text(option.value, field.type)
+                descriptor.default_value = default_text(option.value, field.type)
             elif option.name == "json_name" and isinstance(option.value, str):
-                made.json_name = option.value
+                descriptor.json_name = option.value
             else:
                 others.append(option)
-        self.place(made, scope, made.name, others)
+        self.place(descriptor, scope, descriptor.name, others)
 
     def _map(self, entry: DescriptorProto, field: Field, scope: str) -> None:
         """Fill in the entry message of a map field, with a key and a value. Both inherit the features of the map."""
         entry.options.map_entry = True
         features = [option for option in field.options if option.name.partition(".")[0] == "features"]
         for number, (name, kind) in enumerate((("key", field.key), ("value", field.type)), 1):
-            made = entry.field.add(name=name, number=number, label=OPTIONAL)
-            self._set_type(made, kind, scope)
-            self.place(made, scope, f"{entry.name}.{name}", features)
+            descriptor = entry.field.add(name=name, number=number, label=OPTIONAL)
+            self._set_type(descriptor, kind, scope)
+            self.place(descriptor, scope, f"{entry.name}.{name}", features)
 
-    def _enum(self, made: EnumDescriptorProto, elements: Iterable[Element], scope: str) -> None:
+    def _enum(self, descriptor: EnumDescriptorProto, elements: Iterable[Element], scope: str) -> None:
         for element in elements:
             if isinstance(element, EnumValue):
-                self.place(made.value.add(name=element.name, number=element.number), scope, element.name, element.options)
+                self.place(descriptor.value.add(name=element.name, number=element.number), scope, element.name, element.options)
             elif isinstance(element, Ranges):
-                made.reserved_name.extend(_reserved_names(element))
+                descriptor.reserved_name.extend(_reserved_names(element))
                 for first, last in _ranges(element, ENUM_MAX):
-                    made.reserved_range.add(start=first, end=last)
+                    descriptor.reserved_range.add(start=first, end=last)
 
-    def _method(self, made: Any, method: Method, scope: str) -> None:
-        made.input_type, made.output_type = self._type_name(method.input, scope), self._type_name(method.output, scope)
+    def _method(self, descriptor: Any, method: Method, scope: str) -> None:
+        descriptor.input_type, descriptor.output_type = (
+            self._type_name(method.input, scope),
+            self._type_name(method.output, scope),
+        )
         if method.streams_input:
-            made.client_streaming = True
+            descriptor.client_streaming = True
         if method.streams_output:
-            made.server_streaming = True
-        self.place(made, scope, method.name, method.options)
+            descriptor.server_streaming = True
+        self.place(descriptor, scope, method.name, method.options)
 
-    def _set_type(self, made: FieldDescriptorProto, name: str, scope: str) -> None:
+    def _set_type(self, descriptor: FieldDescriptorProto, name: str, scope: str) -> None:
         if name in SCALARS:
-            made.type = SCALARS[name]
+            descriptor.type = SCALARS[name]
             return
-        made.type_name = self._type_name(name, scope)
-        if (kind := KINDS.get(self._names.kinds.get(made.type_name[1:], ""))) and made.type_name[0] == ".":
-            made.type = kind
+        descriptor.type_name = self._type_name(name, scope)
+        kind = KINDS.get(self._names.kinds.get(descriptor.type_name[1:], ""))
+        if kind and descriptor.type_name[0] == ".":
+            descriptor.type = kind
 
     def _type_name(self, name: str, scope: str) -> str:
         """Return the full name of a type, with a leading dot.
 
         A name that `protoc` would not find is returned unchanged, because Protobuf's library also searches indirect imports.
         """
-        found = self._names.find(name, scope, is_type=True)
-        return name if found is None else f".{found}"
+        full_name = self._names.find(name, scope, is_type=True)
+        return name if full_name is None else f".{full_name}"
 
 
 def _messages(parent: Any) -> Any:
@@ -207,12 +221,12 @@ def _messages(parent: Any) -> Any:
 
 
 def _fields(block: Block) -> list[Field]:
-    return [one for one in block.elements if isinstance(one, Field)]
+    return [element for element in block.elements if isinstance(element, Field)]
 
 
 def _add_presence(message: DescriptorProto) -> None:
     """Put each optional field of proto3 into a oneof of its own, after all real ones, as `protoc` does."""
-    taken = {one.name for one in message.field} | {one.name for one in message.oneof_decl}
+    taken = {field.name for field in message.field} | {oneof.name for oneof in message.oneof_decl}
     for field in message.field:
         if field.proto3_optional:
             name = field.name if field.name.startswith("_") else f"_{field.name}"

@@ -32,7 +32,7 @@ def former(text: str) -> File:
     for message in messages:
         messages += message.nested_type
         fields += (*message.field, *message.extension)
-        entries = {one.name for one in message.nested_type if one.options.map_entry}
+        entries = {nested.name for nested in message.nested_type if nested.options.map_entry}
         for field in message.field:
             if field.label == field.LABEL_REPEATED and (name := field.type_name.rpartition(".")[2]) in entries:
                 field.type_name = name
@@ -53,8 +53,8 @@ class _InexactParser(Parser):
         self._spans = [token.span(1) for token in TOKEN.finditer(text)]
 
     def field(self) -> Field:
-        found = super().field()
-        return found if found.body is None else replace(found, options=[])
+        field = super().field()
+        return field if field.body is None else replace(field, options=[])
 
     def string(self) -> str:
         start = self.index
@@ -62,11 +62,13 @@ class _InexactParser(Parser):
         return ESCAPE.sub(_character, self.text[self._spans[start][0] + 1 : self._spans[self.index - 1][1] - 1])
 
     def integer(self) -> int:
-        number, digits = super().integer(), self.tokens[self.index - 1]
+        number = super().integer()
+        digits = self.tokens[self.index - 1]
         return (-1 if number < 0 else 1) * int(digits) if digits.isdecimal() else number
 
     def scalar(self) -> str | Word:
-        start, value = self.index, super().scalar()
+        start = self.index
+        value = super().scalar()
         text = "".join(self.tokens[start : self.index])
         if text.lstrip("-")[:2] in ("0x", "0X"):
             return text
@@ -82,20 +84,24 @@ def _character(escape: re.Match[str]) -> str:
 
 def _plain(elements: list[Element], *, with_options: bool) -> list[Element]:
     """Return the elements without the options and visibilities that such nodes drop from a descriptor."""
-    found = list[Element]()
-    for one in elements:
-        match one:
+    kept = list[Element]()
+    for element in elements:
+        match element:
             case Option():
-                found += [one] if with_options and _is_kept(one) else []
+                kept += [element] if with_options and _is_kept(element) else []
             case Block():
-                found.append(
-                    replace(one, visibility="", elements=_plain(one.elements, with_options=one.kind in ("message", "enum")))
+                kept.append(
+                    replace(
+                        element,
+                        visibility="",
+                        elements=_plain(element.elements, with_options=element.kind in ("message", "enum")),
+                    )
                 )
             case Field() | EnumValue():
-                found.append(replace(one, options=list(filter(_is_kept, one.options))))
+                kept.append(replace(element, options=list(filter(_is_kept, element.options))))
             case Method() | Ranges():
-                found.append(replace(one, options=[]))
-    return found
+                kept.append(replace(element, options=[]))
+    return kept
 
 
 def _is_kept(option: Option) -> bool:

@@ -63,36 +63,37 @@ def linked(file: File, others: Mapping[str, str], *, with_features: bool = True)
     except (TypeError, KeyError, ValueError) as error:
         reason = str(error).removeprefix("Couldn't build proto file into descriptor pool: ")[:500]
         raise ProtobufError(next((ours for words, ours in REASONS.items() if words in reason), reason)) from None
-    for one in placed:
-        set_custom(one, names, linker.pool, omitted)
-    found = linker.pool.FindFileByName(NAME)
+    for part in placed:
+        set_custom(part, names, linker.pool, omitted)
+    pooled = linker.pool.FindFileByName(NAME)
     _complete_types(descriptor, linker.pool)
-    return Linked(descriptor, found, omitted)
+    return Linked(descriptor, pooled, omitted)
 
 
 class _Linker:
     """The loader of imported files into one descriptor pool."""
 
     def __init__(self, others: Mapping[str, str], *, with_features: bool) -> None:
-        self._others, self._with_features = others, with_features
+        self._others = others
+        self._with_features = with_features
         self._added: dict[str, _Imported | None] = {}  # None while its imports are added
         self.pool = DescriptorPool()
 
     def add_all(self, imports: Iterable[Import]) -> tuple[_Imported, ...]:
-        return tuple(map(self._add, (one.name for one in imports)))
+        return tuple(map(self._add, (statement.name for statement in imports)))
 
     def _add(self, name: str) -> _Imported:
         """Add an imported file to the pool once, after its own imports. Raises ProtobufError for a cycle."""
         if name not in self._added:
             self._added[name] = None
             source = self._source(name)
-            made = _imported(name, source, self.add_all(_tree(name, source).imports), self._with_features)
-            self.pool.AddSerializedFile(made.data)
-            self._added[name] = made
-        found = self._added[name]
-        if found is None:
+            imported = _imported(name, source, self.add_all(_tree(name, source).imports), self._with_features)
+            self.pool.AddSerializedFile(imported.data)
+            self._added[name] = imported
+        added = self._added[name]
+        if added is None:
             raise ProtobufError(f'the file "{name}" imports itself')
-        return found
+        return added
 
     def _source(self, name: str) -> str | tuple[str, ...] | None:
         """Return the text of an imported file; None for a built-in file; or the names of the references that stand in for it.
@@ -103,14 +104,14 @@ class _Linker:
             return self._others.get(name)
         if not self._others:
             raise ProtobufError(f'the import "{name}" is no reference')
-        return tuple(other for other in self._others if self._added.get(other, True) is not None)
+        return tuple(reference for reference in self._others if self._added.get(reference, True) is not None)
 
 
 @lru_cache(maxsize=IMPORTS_MAX)
 def _tree(name: str, source: str | tuple[str, ...] | None) -> File:
     """Return the tree of an imported file, from the result of `_Linker._source`."""
     if isinstance(source, tuple):
-        return File(imports=[Import(other, "public") for other in source])
+        return File(imports=[Import(reference, "public") for reference in source])
     return builtin(name) if source is None else read(source)[0]
 
 
@@ -120,12 +121,12 @@ def _imported(name: str, source: str | tuple[str, ...] | None, imports: tuple[_I
     file = _tree(name, source)
     symbols = symbols_of(file)
     descriptor, _, _ = _described(file, name, _names(symbols, imports), with_features=with_features)
-    public = [found for one, found in zip(file.imports, imports, strict=True) if one.kind == "public"]
+    public = [imported for statement, imported in zip(file.imports, imports, strict=True) if statement.kind == "public"]
     return _Imported(_for_pool(descriptor), (symbols, *_exported(public)))
 
 
 def _exported(imports: Iterable[_Imported]) -> Iterable[Symbols]:
-    return {id(symbols): symbols for one in imports for symbols in one.exported}.values()
+    return {id(symbols): symbols for imported in imports for symbols in imported.exported}.values()
 
 
 def _names(own: Symbols, imports: Sequence[_Imported]) -> Names:
@@ -136,29 +137,31 @@ def _described(file: File, name: str, names: Names, *, with_features: bool) -> t
     """Build a file's descriptor, and set Protobuf's standard options in it."""
     descriptor, placed = described(file, name, names)
     omitted = Omitted()
-    for one in placed:
-        set_standard(one, omitted, with_features=with_features)
+    for part in placed:
+        set_standard(part, omitted, with_features=with_features)
     return descriptor, placed, omitted
 
 
 def with_imports(file: File, names: Iterable[str]) -> File:
     """Return the file with an import added for each name that it does not import yet."""
-    present = {one.name for one in file.imports}
+    present = {statement.name for statement in file.imports}
     imports = [*file.imports, *(Import(name) for name in names if name not in present)]
-    return replace(file, imports=sorted(imports, key=lambda one: one.kind == "option"))
+    return replace(file, imports=sorted(imports, key=lambda statement: statement.kind == "option"))
 
 
 def _for_pool(descriptor: FileDescriptorProto) -> bytes:
     """Serialize a descriptor without the conflicts of JSON names that `protoc` allows and Protobuf's library does not."""
-    made = FileDescriptorProto()
-    made.CopyFrom(descriptor)
-    for message in _messages(made.message_type):
+    copy = FileDescriptorProto()
+    copy.CopyFrom(descriptor)
+    for message in _messages(copy.message_type):
         names = {field.json_name or json_name(field.name): field.name for field in message.field}
         is_repeated = len(names) < len(message.field)
-        if (is_repeated and made.syntax != "proto3") or any(names.get(one.name, one.name) != one.name for one in message.field):
+        if (is_repeated and copy.syntax != "proto3") or any(
+            names.get(field.name, field.name) != field.name for field in message.field
+        ):
             for field in message.field:
                 field.json_name = field.name
-    return made.SerializeToString()
+    return copy.SerializeToString()
 
 
 def _messages(messages: Iterable[DescriptorProto]) -> Iterator[DescriptorProto]:
@@ -169,12 +172,12 @@ def _messages(messages: Iterable[DescriptorProto]) -> Iterator[DescriptorProto]:
 
 def _complete_types(descriptor: FileDescriptorProto, pool: DescriptorPool) -> None:
     """Set the types of the fields whose type names only Protobuf's library could resolve."""
-    left = [(descriptor.package, message) for message in descriptor.message_type]
-    while left:
-        scope, message = left.pop()
+    pending = [(descriptor.package, message) for message in descriptor.message_type]
+    while pending:
+        scope, message = pending.pop()
         scope = within(scope, message.name)
-        left += [(scope, inner) for inner in message.nested_type]
-        for field in (one for one in message.field if not one.HasField("type")):
-            found: Any = pool.FindMessageTypeByName(scope).fields_by_number[field.number]
-            field.type = field.TYPE_MESSAGE if found.enum_type is None else field.TYPE_ENUM
-            field.type_name = f".{(found.enum_type or found.message_type).full_name}"
+        pending += [(scope, inner) for inner in message.nested_type]
+        for field in (field for field in message.field if not field.HasField("type")):
+            resolved: Any = pool.FindMessageTypeByName(scope).fields_by_number[field.number]
+            field.type = field.TYPE_MESSAGE if resolved.enum_type is None else field.TYPE_ENUM
+            field.type_name = f".{(resolved.enum_type or resolved.message_type).full_name}"

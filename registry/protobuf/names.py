@@ -25,10 +25,10 @@ class Names:
     @cached_property
     def extensions(self) -> dict[str, list[str]]:
         """The full names of the visible extensions, by their last part."""
-        found = dict[str, list[str]]()
+        by_last_part = dict[str, list[str]]()
         for name in (name for name, kind in self.kinds.items() if kind == EXTENSION):
-            found.setdefault(name.rpartition(".")[2], []).append(name)
-        return found
+            by_last_part.setdefault(name.rpartition(".")[2], []).append(name)
+        return by_last_part
 
     def find(self, name: str, scope: str, *, is_type: bool = False) -> str | None:
         """Resolve a name that is used in `scope` to a full name, or None. The innermost scope that has its first part decides."""
@@ -52,12 +52,13 @@ def symbols_of(file: File) -> dict[str, str]:
     if len(file.package) > PACKAGE_MAX:
         raise ProtobufError(f"the name of the package has more than {PACKAGE_MAX} characters")
     parts = file.package.split(".") if file.package else []
-    found, size = {".".join(parts[: count + 1]): PACKAGE for count in range(len(parts))}, 0
+    kinds = {".".join(parts[: count + 1]): PACKAGE for count in range(len(parts))}
+    size = 0
     for name, kind in _symbols(file.elements, file.package, OTHER):
-        found[name], size = kind, size + len(name)
+        kinds[name], size = kind, size + len(name)
         if size > NAMES_MAX:
             raise ProtobufError(f"the full names have more than {NAMES_MAX} characters together")
-    return found
+    return kinds
 
 
 def _symbols(elements: Iterable[Element], scope: str, of_fields: str) -> Iterator[tuple[str, str]]:
@@ -67,9 +68,9 @@ def _symbols(elements: Iterable[Element], scope: str, of_fields: str) -> Iterato
             case Block(kind="extend"):
                 yield from _symbols(element.elements, scope, EXTENSION)
             case Block():
-                own = within(scope, element.name)
-                yield own, OTHER if element.kind == "oneof" else element.kind
-                yield from _symbols(element.elements, own if element.kind in (MESSAGE, SERVICE) else scope, OTHER)
+                full_name = within(scope, element.name)
+                yield full_name, OTHER if element.kind == "oneof" else element.kind
+                yield from _symbols(element.elements, full_name if element.kind in (MESSAGE, SERVICE) else scope, OTHER)
             case Field(body=list(body)):
                 yield within(scope, element.name.lower()), of_fields
                 yield within(scope, element.name), MESSAGE

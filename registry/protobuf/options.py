@@ -58,7 +58,8 @@ def set_standard(placed: Placed, omitted: Omitted, *, with_features: bool) -> No
     for option in placed.options:
         if _is_custom(option):
             continue
-        name, options = option.name.partition(".")[0], placed.part.options
+        name = option.name.partition(".")[0]
+        options = placed.part.options
         if name not in options.DESCRIPTOR.fields_by_name or (name == "features" and not with_features):
             omitted.add(placed, option)
             continue
@@ -70,7 +71,7 @@ def set_standard(placed: Placed, omitted: Omitted, *, with_features: bool) -> No
 
 def set_custom(placed: Placed, names: Names, pool: DescriptorPool, omitted: Omitted) -> None:
     """Set the options that are extensions on a part of a descriptor. Those that cannot be set are added to `omitted`."""
-    made = None
+    custom = None
     for option in filter(_is_custom, placed.options):
         try:
             resolved = _resolved(_nested(option), placed.scope, names)
@@ -78,12 +79,12 @@ def set_custom(placed: Placed, names: Names, pool: DescriptorPool, omitted: Omit
             omitted.add(placed, option)
             continue
         try:
-            made = _empty(placed.part.options, pool) if made is None else made
-            text_format.Merge(_text(resolved), made, descriptor_pool=pool)
+            custom = _empty(placed.part.options, pool) if custom is None else custom
+            text_format.Merge(_text(resolved), custom, descriptor_pool=pool)
         except UNFIT as error:
             omitted.add(placed, option, error)
-    if made is not None:
-        placed.part.options.MergeFromString(made.SerializePartialToString(deterministic=True))
+    if custom is not None:
+        placed.part.options.MergeFromString(custom.SerializePartialToString(deterministic=True))
 
 
 def _is_custom(option: Option) -> bool:
@@ -99,20 +100,20 @@ def _inner(value: Value) -> list[Option]:
 def _nested(option: Option) -> Option:
     """Rewrite an option with a dotted name as nested literals: `(a).b = 1` becomes `(a) = { b: 1 }`."""
     *outer, last = PART.findall(option.name)
-    made = Option(last, Word("0") if option.value == Word("-0") else option.value)  # outside of a literal, it is an integer
+    nested = Option(last, Word("0") if option.value == Word("-0") else option.value)  # outside of a literal, it is an integer
     for name in reversed(outer):
-        made = Option(name, Literal([made]))
-    return made
+        nested = Option(name, Literal([nested]))
+    return nested
 
 
 def _resolved(option: Option, scope: str, names: Names) -> Option:
     """Return the option with the full names of extensions. Raises KeyError for an unknown extension."""
     name = option.name
     if name[0] in "([" and "/" not in name:
-        found = names.find(name[1:-1], scope)
-        if found is None or names.kinds[found] != EXTENSION:
-            found = _extension_ending(name, names)
-        name = f"[{found}]"
+        full_name = names.find(name[1:-1], scope)
+        if full_name is None or names.kinds[full_name] != EXTENSION:
+            full_name = _extension_ending(name, names)
+        name = f"[{full_name}]"
     return Option(name, _resolved_value(option.value, scope, names))
 
 
@@ -131,7 +132,7 @@ def _extension_ending(name: str, names: Names) -> str:
 def _resolved_value(value: Value, scope: str, names: Names) -> Value:
     if isinstance(value, list):
         return [_resolved_value(item, scope, names) for item in value]
-    return Literal([_resolved(one, scope, names) for one in value.fields]) if isinstance(value, Literal) else value
+    return Literal([_resolved(option, scope, names) for option in value.fields]) if isinstance(value, Literal) else value
 
 
 def _text(option: Option) -> str:
@@ -160,41 +161,44 @@ def options_of(options: Message, pool: DescriptorPool | None, unknown: list[str]
     if pool is not None:
         with suppress(KeyError):
             options = _empty(options, pool).FromString(data)
-    found = list[Option]()
-    for one in _fields(options, unknown, with_extensions=pool is not None):
-        name = f"({one.name[1:-1]})" if one.name[0] == "[" else one.name
-        if name == "features" and isinstance(one.value, Literal):
-            found += [
-                Option(f"features.{inner.name.replace('[', '(').replace(']', ')')}", inner.value) for inner in one.value.fields
+    converted = list[Option]()
+    for option in _fields(options, unknown, with_extensions=pool is not None):
+        name = f"({option.name[1:-1]})" if option.name[0] == "[" else option.name
+        if name == "features" and isinstance(option.value, Literal):
+            converted += [
+                Option(f"features.{inner.name.replace('[', '(').replace(']', ')')}", inner.value) for inner in option.value.fields
             ]
         elif name not in ("map_entry", "uninterpreted_option"):
-            found += [Option(name, value) for value in (one.value if isinstance(one.value, list) else [one.value])]
-    return found
+            converted += [Option(name, value) for value in (option.value if isinstance(option.value, list) else [option.value])]
+    return converted
 
 
 def _fields(message: Any, unknown: list[str], *, with_extensions: bool) -> Iterator[Option]:
     """Yield the fields that are set in a message as options, and add its unknown fields to `unknown`."""
-    others: Any = UnknownFieldSet(message)
-    unknown += [f"{one.field_number} of {message.DESCRIPTOR.full_name}" for one in others]
+    unknown_fields: Any = UnknownFieldSet(message)
+    unknown += [f"{unknown_field.field_number} of {message.DESCRIPTOR.full_name}" for unknown_field in unknown_fields]
 
     def value_of(kind: Any, value: Any) -> Value:
         if kind.message_type is not None:
             return Literal(list(_fields(value, unknown, with_extensions=with_extensions)))
         return _scalar(kind, value)
 
-    for kind, held in message.ListFields():
+    for kind, content in message.ListFields():
         if kind.is_extension and not with_extensions:
             continue
         is_group = kind.type == kind.TYPE_GROUP and kind.message_type.name.lower() == kind.name
         name = f"[{kind.full_name}]" if kind.is_extension else kind.message_type.name if is_group else kind.name
         if kind.message_type is not None and kind.message_type.GetOptions().map_entry:
             key, value = kind.message_type.fields
-            pairs = [[Option("key", value_of(key, one)), Option("value", value_of(value, held[one]))] for one in sorted(held)]
+            pairs = [
+                [Option("key", value_of(key, map_key)), Option("value", value_of(value, content[map_key]))]
+                for map_key in sorted(content)
+            ]
             yield Option(name, [Literal(pair) for pair in pairs])
-        elif isinstance(held, Message | str | bytes | int | float):
-            yield Option(name, value_of(kind, held))
+        elif isinstance(content, Message | str | bytes | int | float):
+            yield Option(name, value_of(kind, content))
         else:
-            yield Option(name, [value_of(kind, item) for item in held])
+            yield Option(name, [value_of(kind, item) for item in content])
 
 
 def _scalar(kind: Any, value: Any) -> Value:

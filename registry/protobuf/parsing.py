@@ -31,27 +31,28 @@ class Parser:
         self._depth = 0
 
     def file(self) -> File:
-        made = File()
-        if (keyword := self._take("syntax", "edition")) is not None:
+        file = File()
+        keyword = self._take("syntax", "edition")
+        if keyword is not None:
             self._expect("=")
             name = self.string()
             if keyword == "syntax" and name not in ("proto2", "proto3"):
                 self._refuse('the syntax must be "proto2" or "proto3"', back=1)
-            made.syntax, made.edition = (name, "") if keyword == "syntax" else ("editions", name)
+            file.syntax, file.edition = (name, "") if keyword == "syntax" else ("editions", name)
             self._expect(";")
         while self._next():
             if self._take("package"):
-                made.package = self._dotted()
+                file.package = self._dotted()
                 self._expect(";")
             elif self._take("import"):
                 kind = self._take("public", "weak", "option") or ""
-                made.imports.append(Import(self.string(), kind))
+                file.imports.append(Import(self.string(), kind))
                 self._expect(";")
             elif self._take("service"):
-                made.elements.append(Block("service", self._name(), self._body(self._method)))
+                file.elements.append(Block("service", self._name(), self._body(self._method)))
             elif not self._take(";"):
-                made.elements.append(self._option_statement() or self._definition() or self._unexpected("a definition"))
-        return made
+                file.elements.append(self._option_statement() or self._definition() or self._unexpected("a definition"))
+        return file
 
     def _definition(self) -> Block | None:
         is_qualified = self._next(1) in ("message", "enum") and self._next(2) != "="
@@ -66,12 +67,12 @@ class Parser:
         """Parse a block in braces. `read` parses each statement that is not an option."""
         self._expect("{")
         self._descend()
-        found = list[T | Option]()
+        elements = list[T | Option]()
         while not self._take("}"):
             if not self._take(";"):
-                found.append(self._option_statement() or read())
+                elements.append(self._option_statement() or read())
         self._depth -= 1
-        return found
+        return elements
 
     def _fields(self) -> list[Element]:
         return [*self._body(self.field)]
@@ -88,12 +89,13 @@ class Parser:
             return self._ranges("reserved")
         name = self._name()
         self._expect("=")
-        made = EnumValue(name, self.integer(), self._options())
+        value = EnumValue(name, self.integer(), self._options())
         self._expect(";")
-        return made
+        return value
 
     def field(self) -> Field:
-        label, key = self._take(*LABELS) or "", ""
+        label = self._take(*LABELS) or ""
+        key = ""
         if not label and self._next(1) == "<" and self._take("map"):
             self._expect("<")
             key = self._type()
@@ -103,25 +105,25 @@ class Parser:
             self._expect(">")
         name = self._name()
         self._expect("=")
-        made = Field(name, self.integer(), kind, label, self._options(), key)
+        field = Field(name, self.integer(), kind, label, self._options(), key)
         if kind == "group" and not key:
-            made.body = self._body(self._in_message)
+            field.body = self._body(self._in_message)
         else:
             self._expect(";")
-        return made
+        return field
 
     def _ranges(self, kind: str) -> Ranges:
-        made = Ranges(kind)
-        while not (made.ranges or made.names) or self._take(","):
+        ranges = Ranges(kind)
+        while not (ranges.ranges or ranges.names) or self._take(","):
             if kind == "reserved" and self._is_string():
-                made.names.append(self.string())
+                ranges.names.append(self.string())
             elif kind == "reserved" and self._next().isidentifier():
-                made.names.append(Word(self._name()))
+                ranges.names.append(Word(self._name()))
             else:
-                made.ranges.append((self.integer(), (self._take("max") or self.integer()) if self._take("to") else None))
-        made.options = self._options() if kind == "extensions" else []
+                ranges.ranges.append((self.integer(), (self._take("max") or self.integer()) if self._take("to") else None))
+        ranges.options = self._options() if kind == "extensions" else []
         self._expect(";")
-        return made
+        return ranges
 
     def _method(self) -> Element:
         self._expect("rpc")
@@ -134,27 +136,27 @@ class Parser:
     def _argument(self) -> tuple[bool, str]:
         """Parse the request or response of an `rpc`, and return whether it is a stream, and its type."""
         self._expect("(")
-        found = self._take("stream") is not None, self._type()
+        argument = self._take("stream") is not None, self._type()
         self._expect(")")
-        return found
+        return argument
 
     # --- options
 
     def _option_statement(self) -> Option | None:
         if not self._take("option"):
             return None
-        made = self._option()
+        option = self._option()
         self._expect(";")
-        return made
+        return option
 
     def _options(self) -> list[Option]:
         if not self._take("["):
             return []
-        found = [self._option()]
+        options = [self._option()]
         while self._take(","):
-            found.append(self._option())
+            options.append(self._option())
         self._expect("]")
-        return found
+        return options
 
     def _option(self) -> Option:
         parts = list[str]()
@@ -173,9 +175,9 @@ class Parser:
         if opening is None:
             return self.scalar()
         self._descend()
-        made = self._list() if opening == "[" else self._literal(CLOSING[opening])
+        value = self._list() if opening == "[" else self._literal(CLOSING[opening])
         self._depth -= 1
-        return made
+        return value
 
     def _list(self) -> Value:
         items = list[Value]()
@@ -206,7 +208,8 @@ class Parser:
             return self.string()
         sign = "-" if self._take("-", "+") == "-" else ""
         token = self._next()
-        if (number := integer_of(token)) is not None:
+        number = integer_of(token)
+        if number is not None:
             text = str(number)
         elif FLOAT.fullmatch(token):
             text = str(float(token))

@@ -44,7 +44,8 @@ class _Recovery:
     """The converter of one file's descriptor into elements of a tree. It collects undefined options in `unknown`."""
 
     def __init__(self, syntax: str, pool: DescriptorPool | None) -> None:
-        self.syntax, self._pool = syntax, pool
+        self.syntax = syntax
+        self._pool = pool
         self.unknown: list[str] = []
 
     def options(self, part: Any) -> list[Option]:
@@ -55,14 +56,14 @@ class _Recovery:
 
         The messages of maps and groups are left out: they are written with their fields.
         """
-        by_name = {one.name: one for one in messages}
+        by_name = {message.name: message for message in messages}
         fields = (*parent.extension, *getattr(parent, "field", ()))
         groups = {_simple(field) for field in fields if self._is_group(field) and _is_within(field, scope)}
         return [
             *(
-                Block("message", one.name, self._message(one, scope), _visibility(one))
-                for one in messages
-                if not one.options.map_entry and one.name not in groups
+                Block("message", message.name, self._message(message, scope), _visibility(message))
+                for message in messages
+                if not message.options.map_entry and message.name not in groups
             ),
             *map(self._enum, parent.enum_type),
             *(Block("extend", field.extendee, [self._field(field, by_name, scope)]) for field in parent.extension),
@@ -70,46 +71,54 @@ class _Recovery:
 
     def _message(self, message: DescriptorProto, outer: str) -> list[Element]:
         scope = within(outer, message.name)
-        nested = {one.name: one for one in message.nested_type}
-        oneofs = [Block("oneof", one.name, [*self.options(one)]) for one in message.oneof_decl]
+        nested = {nested_message.name: nested_message for nested_message in message.nested_type}
+        oneofs = [Block("oneof", oneof.name, [*self.options(oneof)]) for oneof in message.oneof_decl]
         elements: list[Element] = [*self.options(message)]
         begun = set[int]()
         for field in message.field:
-            made = self._field(field, nested, scope)
+            tree_field = self._field(field, nested, scope)
             if field.HasField("oneof_index") and not field.proto3_optional:
                 elements += [] if field.oneof_index in begun else [oneofs[field.oneof_index]]
                 begun.add(field.oneof_index)
-                made.label = ""
-                oneofs[field.oneof_index].elements.append(made)
+                tree_field.label = ""
+                oneofs[field.oneof_index].elements.append(tree_field)
             else:
-                elements.append(made)
+                elements.append(tree_field)
         highest = ENUM_MAX - 1 if message.options.message_set_wire_format else NUMBER_MAX
-        elements += self._reserved([_range(one.start, one.end - 1, highest) for one in message.reserved_range], message)
-        for one in message.extension_range:
-            elements.append(Ranges("extensions", [_range(one.start, one.end - 1, highest)], options=self.options(one)))
+        elements += self._reserved(
+            [_range(number_range.start, number_range.end - 1, highest) for number_range in message.reserved_range], message
+        )
+        for number_range in message.extension_range:
+            elements.append(
+                Ranges(
+                    "extensions", [_range(number_range.start, number_range.end - 1, highest)], options=self.options(number_range)
+                )
+            )
         return elements + self.definitions(message, message.nested_type, scope)
 
     def _field(self, field: FieldDescriptorProto, nested: dict[str, DescriptorProto], scope: str) -> Field:
         label = LABEL_NAMES.get(field.label, "optional" if field.proto3_optional or self.syntax == "proto2" else "")
-        made = Field(field.name, field.number, _type(field), label)
+        tree_field = Field(field.name, field.number, _type(field), label)
         if field.HasField("default_value"):
-            made.options.append(Option("default", default_value(field)))
+            tree_field.options.append(Option("default", default_value(field)))
         if field.HasField("json_name") and field.json_name != json_name(field.name):
-            made.options.append(Option("json_name", string_of(field.json_name)))
-        made.options += self.options(field)
+            tree_field.options.append(Option("json_name", string_of(field.json_name)))
+        tree_field.options += self.options(field)
         inner = nested.get(_simple(field)) if _is_within(field, scope) else None
         if inner is not None and inner.options.map_entry and label == "repeated":
-            made.label, (made.key, made.type) = "", map(_type, inner.field)
+            tree_field.label, (tree_field.key, tree_field.type) = "", map(_type, inner.field)
         elif inner is not None and self._is_group(field):
-            made.name, made.type, made.body = inner.name, "group", self._message(inner, scope)
-        return made
+            tree_field.name, tree_field.type, tree_field.body = inner.name, "group", self._message(inner, scope)
+        return tree_field
 
     def _is_group(self, field: FieldDescriptorProto) -> bool:
         return field.type == field.TYPE_GROUP and self.syntax == "proto2" and _simple(field).lower() == field.name
 
     def _enum(self, enum: EnumDescriptorProto) -> Block:
-        values = [EnumValue(one.name, one.number, self.options(one)) for one in enum.value]
-        reserved = self._reserved([_range(one.start, one.end, ENUM_MAX) for one in enum.reserved_range], enum)
+        values = [EnumValue(value.name, value.number, self.options(value)) for value in enum.value]
+        reserved = self._reserved(
+            [_range(number_range.start, number_range.end, ENUM_MAX) for number_range in enum.reserved_range], enum
+        )
         return Block("enum", enum.name, [*self.options(enum), *values, *reserved], _visibility(enum))
 
     def _reserved(self, ranges: list[tuple[int, int | str | None]], part: Any) -> list[Element]:
@@ -117,12 +126,23 @@ class _Recovery:
             Word(name) if self.syntax == "editions" and name.isidentifier() else name
             for name in map(string_of, part.reserved_name)
         ]
-        return [one for one in (Ranges("reserved", ranges), Ranges("reserved", names=names)) if one.ranges or one.names]
+        return [
+            statement
+            for statement in (Ranges("reserved", ranges), Ranges("reserved", names=names))
+            if statement.ranges or statement.names
+        ]
 
     def service(self, service: Any) -> Block:
         methods = [
-            Method(one.name, one.input_type, one.output_type, one.client_streaming, one.server_streaming, self.options(one))
-            for one in service.method
+            Method(
+                method.name,
+                method.input_type,
+                method.output_type,
+                method.client_streaming,
+                method.server_streaming,
+                self.options(method),
+            )
+            for method in service.method
         ]
         return Block("service", service.name, [*self.options(service), *methods])
 

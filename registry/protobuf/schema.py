@@ -35,7 +35,8 @@ class ProtobufSchema:
 
     def __init__(self, text: str, referenced: Iterable[Named]) -> None:
         """Parse the schema, and link it with the referenced ones. Raises ProtobufError."""
-        self._source, self._others = text, dict(referenced)
+        self._source = text
+        self._others = dict(referenced)
         self._faults: list[str] = []  # for `check_new`
         self._unimported: ProtobufError | None = None  # for `check_strictly`
         self._file, unknown = read(text)
@@ -43,7 +44,7 @@ class ProtobufSchema:
         if is_descriptor(text):
             self._file, unknown = read(text, self.file.pool)
             self._linked = self._link()
-        self._faults += [f"no import defines the option {one}" for one in unknown] + self._linked.omitted.faults
+        self._faults += [f"no import defines the option {option}" for option in unknown] + self._linked.omitted.faults
 
     @staticmethod
     def is_larger(text: str, bytes_max: int) -> bool:
@@ -61,26 +62,27 @@ class ProtobufSchema:
             return self._link_with(with_features=True)
         except ProtobufError as error:
             try:
-                found = self._link_with(with_features=False)
+                linked_file = self._link_with(with_features=False)
             except ProtobufError:
                 raise error from None
             self._faults.append(str(error))
-            return found
+            return linked_file
 
     def _link_with(self, *, with_features: bool) -> Linked:
         """Link the file, adding the imports that it lacks for its references and for Confluent's options."""
         file = self._file
         try:
-            found = linked(file, self._others, with_features=with_features)
+            linked_file = linked(file, self._others, with_features=with_features)
         except ProtobufError as error:
-            if self._others.keys() <= {one.name for one in file.imports}:
+            if self._others.keys() <= {statement.name for statement in file.imports}:
                 raise
-            file, self._unimported = with_imports(file, self._others), error
-            found = linked(file, self._others, with_features=with_features)
-        if any(": (confluent." in option for option in found.omitted.options):
+            file = with_imports(file, self._others)
+            self._unimported = error
+            linked_file = linked(file, self._others, with_features=with_features)
+        if any(": (confluent." in option for option in linked_file.omitted.options):
             with suppress(ProtobufError):  # the schema has its own types with these names
                 return linked(with_imports(file, [META]), self._others, with_features=with_features)
-        return found
+        return linked_file
 
     @property
     def file(self) -> FileDescriptor:
@@ -98,7 +100,7 @@ class ProtobufSchema:
     def meaning(self) -> str:
         """A text for comparing schemas: the normalized descriptor, the options that it lacks, and the referenced texts."""
         file, _ = recovered(self._linked.descriptor, self.file.pool)
-        file = replace(file, imports=[one for one in file.imports if one.name != META])
+        file = replace(file, imports=[statement for statement in file.imports if statement.name != META])
         others = [text for _, text in sorted(self._others.items())]
         return "\0".join((written(ordered(file)), *sorted(self._linked.omitted.options), *others))
 
@@ -118,10 +120,10 @@ class ProtobufSchema:
         """Return the descriptor in base64 for the format `serialized`, and otherwise the canonical text."""
         if format_name != "serialized":
             return self.text
-        made = FileDescriptorProto()
-        made.CopyFrom(self._linked.descriptor)
-        made.name = "default"
-        return base64.b64encode(made.SerializePartialToString()).decode()
+        descriptor = FileDescriptorProto()
+        descriptor.CopyFrom(self._linked.descriptor)
+        descriptor.name = "default"
+        return base64.b64encode(descriptor.SerializePartialToString()).decode()
 
     def check_new(self) -> None:
         """Raise ProtobufError if a feature or an option of the schema is not valid."""

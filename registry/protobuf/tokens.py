@@ -25,9 +25,10 @@ def tokens_of(text: str) -> list[str]:
 
 def place_of(text: str, index: int) -> str:
     """Return the line and column of the token with this index, as text for an error message."""
-    found = next(islice(TOKEN.finditer(text), index, None), None)
-    start = len(text) if found is None else found.start(1)
-    line, column = text.count("\n", 0, start) + 1, start - text.rfind("\n", 0, start)
+    match = next(islice(TOKEN.finditer(text), index, None), None)
+    start = len(text) if match is None else match.start(1)
+    line = text.count("\n", 0, start) + 1
+    column = start - text.rfind("\n", 0, start)
     return f"line {line}, column {column}"
 
 

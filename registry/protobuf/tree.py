@@ -122,4 +122,4 @@ def kind_of(element: Element) -> str:
 
 
 def options_in(elements: list[Element]) -> list[Option]:
-    return [one for one in elements if isinstance(one, Option)]
+    return [element for element in elements if isinstance(element, Option)]

@@ -25,7 +25,7 @@ def written(file: File) -> str:
     """Return the canonical text of a file: its head, imports and options, and then its types, extensions and services."""
     head = [f"edition = {value_text(file.edition)};" if file.edition else f'syntax = "{file.syntax}";']
     head += [f"package {file.package};"] if file.package else []
-    imports = [f"import {f'{one.kind} '.lstrip()}{value_text(one.name)};" for one in file.imports]
+    imports = [f"import {f'{statement.kind} '.lstrip()}{value_text(statement.name)};" for statement in file.imports]
     groups = [[line for element in group for line in _lines(element)] for group in _grouped(file.elements, IN_FILES)]
     return "\n\n".join("\n".join(block) for block in (head, imports, *groups) if block) + "\n"
 
@@ -37,15 +37,18 @@ def ordered(file: File, *, keeps_defaults: bool = True) -> File:
     """
 
     def in_order(elements: list[Element]) -> list[Element]:
-        found = sorted((replace(one, elements=in_order(one.elements)) if _is_type(one) else one for one in elements), key=_rank)
-        values = [one for one in elements if isinstance(one, EnumValue)]
+        result = sorted(
+            (replace(element, elements=in_order(element.elements)) if _is_type(element) else element for element in elements),
+            key=_rank,
+        )
+        values = [element for element in elements if isinstance(element, EnumValue)]
         if values and keeps_defaults:
-            place = next(index for index, one in enumerate(found) if isinstance(one, EnumValue))
-            found.remove(values[0])
-            found.insert(place, values[0])
-        return found
+            first_value_index = next(index for index, element in enumerate(result) if isinstance(element, EnumValue))
+            result.remove(values[0])
+            result.insert(first_value_index, values[0])
+        return result
 
-    imports = sorted(file.imports, key=lambda one: (one.kind == "option", one.name))
+    imports = sorted(file.imports, key=lambda statement: (statement.kind == "option", statement.name))
     return replace(file, imports=imports, elements=in_order(file.elements))
 
 
@@ -67,11 +70,11 @@ def _rank(element: Element) -> tuple[int, str]:
 
 def _grouped(elements: Iterable[Element], groups: Sequence[str]) -> list[list[Element]]:
     """Distribute the elements into one list for each entry of `groups`, which names kinds of elements."""
-    found: list[list[Element]] = [[] for _ in groups]
-    places = {kind: index for index, group in enumerate(groups) for kind in group.split()}
+    grouped: list[list[Element]] = [[] for _ in groups]
+    group_indexes = {kind: index for index, group in enumerate(groups) for kind in group.split()}
     for element in elements:
-        found[places[kind_of(element)]].append(element)
-    return found
+        grouped[group_indexes[kind_of(element)]].append(element)
+    return grouped
 
 
 def _lines(element: Element) -> list[str]:
@@ -85,10 +88,8 @@ def _lines(element: Element) -> list[str]:
             head = f"{element.visibility} {element.kind} {element.name}".lstrip()
             return _block(head, *(_grouped(element.elements, groups) if groups else [element.elements]))
         case Method():
-            given, returned = (
-                "stream " * element.streams_input + element.input,
-                "stream " * element.streams_output + element.output,
-            )
+            given = "stream " * element.streams_input + element.input
+            returned = "stream " * element.streams_output + element.output
             head = f"rpc {element.name} ({given}) returns ({returned})"
             return _block(head, element.options) if element.options else [f"{head};"]
         case EnumValue():
@@ -107,11 +108,11 @@ def _block(head: str, *groups: Iterable[Element]) -> list[str]:
     """Return the lines of a block in braces, with an empty line between its groups of elements."""
     lines = list[str]()
     for group in groups:
-        found = []
+        group_lines = []
         for element in group:
             is_oneof = kind_of(element) == "oneof"  # Wire indents its empty lines, too
-            found += [f"  {line}" if line or is_oneof else "" for text in _lines(element) for line in text.split("\n")]
-        lines += ["", *found] if lines and found else found
+            group_lines += [f"  {line}" if line or is_oneof else "" for text in _lines(element) for line in text.split("\n")]
+        lines += ["", *group_lines] if lines and group_lines else group_lines
     return [f"{head} {{", *lines, "}"] if lines else [f"{head} {{}}"]
 
 

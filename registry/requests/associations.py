@@ -57,9 +57,14 @@ class Resource(Value, frozen=True):
         return f":.{self.namespace}:{self.name}-{kind}"
 
     def body(self, associations: Iterable[dict[str, Any]]) -> dict[str, Any]:
-        made = {"resourceName": self.name, "resourceNamespace": self.namespace, "resourceId": self.id, "resourceType": self.type}
-        found = list(associations)
-        return {name: value for name, value in made.items() if value} | ({"associations": found} if found else {})
+        fields = {
+            "resourceName": self.name,
+            "resourceNamespace": self.namespace,
+            "resourceId": self.id,
+            "resourceType": self.type,
+        }
+        bodies = list(associations)
+        return {name: value for name, value in fields.items() if value} | ({"associations": bodies} if bodies else {})
 
 
 class Changes:
@@ -80,33 +85,49 @@ class Changes:
 
 def get_by_subject(state: State, call: Call) -> Decision:
     subject = normal(call.path["subject"])
-    return _found(state, call, lambda one: one.subject == subject)
+    return _found(state, call, lambda association: association.subject == subject)
 
 
 def get_by_resource(state: State, call: Call) -> Decision:
-    return _found(state, call, lambda one: one.resource_id == call.path["resource"])
+    return _found(state, call, lambda association: association.resource_id == call.path["resource"])
 
 
 def get_by_name(state: State, call: Call) -> Decision:
     """Respond with the associations of a topic, by its namespace and name. `-` matches any namespace or name."""
-    namespace, name = call.path["namespace"], call.path["name"]
-    return _found(state, call, lambda one: name in (ANY, one.resource_name) and namespace in (ANY, one.resource_namespace))
+    namespace = call.path["namespace"]
+    name = call.path["name"]
+    return _found(
+        state,
+        call,
+        lambda association: name in (ANY, association.resource_name) and namespace in (ANY, association.resource_namespace),
+    )
 
 
 def _found(state: State, call: Call, matches: Callable[[Association], bool]) -> Decision:
     """Respond with a page of the associations that satisfy `matches` and the filters of the query."""
-    kinds, lifecycle = call.query.get("associationType", ()), call.text("lifecycle").upper()
-    found = [
-        one.body
-        for one in _matching(state, lambda one: matches(one) and one.resource_type == (call.text("resourceType") or TOPIC))
-        if (not kinds or one.association_type in kinds) and lifecycle in ("", one.lifecycle)
+    kinds = call.query.get("associationType", ())
+    lifecycle = call.text("lifecycle").upper()
+    bodies = [
+        association.body
+        for association in _matching(
+            state, lambda association: matches(association) and association.resource_type == (call.text("resourceType") or TOPIC)
+        )
+        if (not kinds or association.association_type in kinds) and lifecycle in ("", association.lifecycle)
     ]
-    return Decision(page(found, call))
+    return Decision(page(bodies, call))
 
 
 def _matching(state: State, matches: Callable[[Association], bool]) -> list[Association]:
-    found = [one for one in state.associations.values() if matches(one)]
-    return sorted(found, key=lambda one: (one.resource_name, one.resource_namespace, one.association_type, one.subject))
+    associations = [association for association in state.associations.values() if matches(association)]
+    return sorted(
+        associations,
+        key=lambda association: (
+            association.resource_name,
+            association.resource_namespace,
+            association.association_type,
+            association.subject,
+        ),
+    )
 
 
 def batch_get(state: State, call: Call) -> Decision:
@@ -127,32 +148,40 @@ def _described(state: State, query: dict[str, Any], call: Call) -> dict[str, Any
         raise _invalid("resourceId", "either resourceId or resourceName must be specified")
     if name and not namespace:
         raise _invalid("resourceNamespace", "resourceNamespace is required when resourceName is specified")
-    kinds, lifecycle = query.get("associationTypes") or (), query.get("lifecycle")
-    found = _matching(
+    kinds = query.get("associationTypes") or ()
+    lifecycle = query.get("lifecycle")
+    associations = _matching(
         state,
-        lambda one: (
-            (one.resource_id == resource_id or (not resource_id and _is_named(one, name, namespace)))
-            and (not kinds or one.association_type in kinds)
-            and lifecycle in (None, one.lifecycle)
+        lambda association: (
+            (association.resource_id == resource_id or (not resource_id and _is_named(association, name, namespace)))
+            and (not kinds or association.association_type in kinds)
+            and lifecycle in (None, association.lifecycle)
         ),
     )
-    if found:
-        name, namespace, resource_id = found[0].resource_name, found[0].resource_namespace, found[0].resource_id
+    if associations:
+        name = associations[0].resource_name
+        namespace = associations[0].resource_namespace
+        resource_id = associations[0].resource_id
     with_schemas = call.flag("includeSchemas")
     return Resource(name or "", namespace or "", resource_id).body(
-        _info(state, one, call, with_schema=with_schemas) for one in found
+        _info(state, association, call, with_schema=with_schemas) for association in associations
     )
 
 
-def _is_named(one: Association, name: str | None, namespace: str | None) -> bool:
-    return (one.resource_name, one.resource_namespace) == (name, namespace)
+def _is_named(association: Association, name: str | None, namespace: str | None) -> bool:
+    return (association.resource_name, association.resource_namespace) == (name, namespace)
 
 
-def _info(state: State, one: Association, call: Call, *, with_schema: bool) -> dict[str, Any]:
+def _info(state: State, association: Association, call: Call, *, with_schema: bool) -> dict[str, Any]:
     """Return an association as a part of a response; with `with_schema`, including its subject's latest version."""
-    made = {"subject": one.subject, "associationType": one.association_type, "lifecycle": one.lifecycle, "frozen": one.is_frozen}
-    version = state.version(one.subject, LATEST) if with_schema else None
-    return made if version is None else made | {"schema": version_body(state, version, call)}
+    info = {
+        "subject": association.subject,
+        "associationType": association.association_type,
+        "lifecycle": association.lifecycle,
+        "frozen": association.is_frozen,
+    }
+    version = state.version(association.subject, LATEST) if with_schema else None
+    return info if version is None else info | {"schema": version_body(state, version, call)}
 
 
 # --- changes
@@ -173,16 +202,18 @@ def update(state: State, call: Call) -> Decision:
 
 def _changed(state: State, call: Call, body: dict[str, Any], *, is_new: bool) -> Decision:
     """Decide a request that creates or updates associations. With `dryRun`, it is only checked."""
-    changes, is_trial = Changes(state), call.flag("dryRun")
+    changes = Changes(state)
+    is_trial = call.flag("dryRun")
     resource = _resource(body, is_trial=is_trial)
-    wishes = [_wish(resource, one, is_new=is_new) for one in _objects(body.get("associations"), "associations")]
+    wishes = [_wish(resource, entry, is_new=is_new) for entry in _objects(body.get("associations"), "associations")]
     infos = _apply(changes, call, resource, wishes, is_new=is_new, is_trial=is_trial)
     return Decision(resource.body(infos), () if is_trial else changes.records)
 
 
 def delete(state: State, call: Call) -> Decision:
     """Delete a topic's associations. With `cascadeLifecycle`, the subjects of strong ones are permanently deleted too."""
-    kinds, changes = call.query.get("associationType", ()), Changes(state)
+    kinds = call.query.get("associationType", ())
+    changes = Changes(state)
     if not _delete(changes, call, call.path["resource"], kinds, is_cascading=call.flag("cascadeLifecycle")):
         resource = call.path["resource"]
         raise RegistryError(Code.ASSOCIATION_NOT_FOUND, f"Association for '{resource}' not found.")
@@ -191,19 +222,22 @@ def delete(state: State, call: Call) -> Decision:
 
 def _delete(changes: Changes, call: Call, resource_id: str | None, kinds: Sequence[str], *, is_cascading: bool) -> bool:
     """Add the deletion of a topic's associations to `changes`, and return whether there were any."""
-    found = _matching(changes.state, lambda one: one.resource_id == resource_id and (not kinds or one.association_type in kinds))
-    for one in found:
-        check_writable(changes.state, one.subject)
-        if one.is_frozen and not is_cascading:
-            raise _frozen(one)
-    for one in found:
-        changes.add(changes.state.record(Key(ASSOCIATION, one.key), None))
-        if is_cascading and one.lifecycle == STRONG and mode_of(changes.state, one.subject) != IMPORT:
+    associations = _matching(
+        changes.state,
+        lambda association: association.resource_id == resource_id and (not kinds or association.association_type in kinds),
+    )
+    for association in associations:
+        check_writable(changes.state, association.subject)
+        if association.is_frozen and not is_cascading:
+            raise _frozen(association)
+    for association in associations:
+        changes.add(changes.state.record(Key(ASSOCIATION, association.key), None))
+        if is_cascading and association.lifecycle == STRONG and mode_of(changes.state, association.subject) != IMPORT:
             for query in ({}, {"permanent": ["true"]}):
-                if changes.state.versions(one.subject, with_deleted=bool(query)):
-                    gone = replace(call, path={"subject": one.subject}, query=query)
+                if changes.state.versions(association.subject, with_deleted=bool(query)):
+                    gone = replace(call, path={"subject": association.subject}, query=query)
                     changes.add(*delete_subject(changes.state, gone).records)
-    return bool(found)
+    return bool(associations)
 
 
 def batch_change(state: State, call: Call) -> Decision:
@@ -211,19 +245,26 @@ def batch_change(state: State, call: Call) -> Decision:
 
     One that fails does not prevent the others. Consecutive operations of one type within a request are applied together.
     """
-    changes, results, is_trial = Changes(state), [], call.flag("dryRun")
+    changes = Changes(state)
+    results = []
+    is_trial = call.flag("dryRun")
     for request in _requests(call):
-        one = Changes(changes.state)
+        request_changes = Changes(changes.state)
         try:
-            resource, schemas = _operate(one, call, request, is_trial=is_trial)
+            resource, schemas = _operate(request_changes, call, request, is_trial=is_trial)
         except RegistryError as error:  # changes before the one that failed stay
-            changes.add(*(() if is_trial else one.records))
+            changes.add(*(() if is_trial else request_changes.records))
             results.append({"error": {"error_code": int(error.code), "message": str(error)}})
             continue
         if not is_trial:
-            changes.add(*one.records)
-        found = [] if is_trial else _matching(changes.state, lambda each, known=resource: each.resource_id == known.id)  # type: ignore[misc]
-        infos = [_info(changes.state, each, call, with_schema=False) | schemas.get(each.association_type, {}) for each in found]
+            changes.add(*request_changes.records)
+        associations = (
+            [] if is_trial else _matching(changes.state, lambda association, known=resource: association.resource_id == known.id)
+        )  # type: ignore[misc]
+        infos = [
+            _info(changes.state, association, call, with_schema=False) | schemas.get(association.association_type, {})
+            for association in associations
+        ]
         results.append({"result": resource.body(infos)})
     return Decision({"results": results}, () if is_trial else changes.records, status=BATCH_STATUS)
 
@@ -232,8 +273,9 @@ def _operate(
     changes: Changes, call: Call, request: dict[str, Any], *, is_trial: bool
 ) -> tuple[Resource, dict[str, dict[str, Any]]]:
     """Apply the operations of one request of a batch. Return its topic, and the registered schemas by association type."""
-    resource, operations = _resource(request, is_trial=is_trial), _objects(request.get("associations"), "associations")
-    wishes = [_wish(resource, one, is_new=one.get("opType") == "CREATE") for one in operations]
+    resource = _resource(request, is_trial=is_trial)
+    operations = _objects(request.get("associations"), "associations")
+    wishes = [_wish(resource, entry, is_new=entry.get("opType") == "CREATE") for entry in operations]
     if len({wish.kind for wish in wishes}) < len(wishes):
         raise _invalid("associationType", "may only appear once per request")
     schemas: dict[str, dict[str, Any]] = {}
@@ -252,13 +294,16 @@ def _apply(
     changes: Changes, call: Call, resource: Resource, wishes: list[Wish], *, is_new: bool, is_trial: bool
 ) -> list[dict[str, Any]]:
     """Check all requested associations, then add them and their schemas to `changes`, and describe those that changed."""
-    state, old = changes.state, _present(changes.state, resource, is_new=is_new, is_trial=is_trial)
+    state = changes.state
+    old = _present(changes.state, resource, is_new=is_new, is_trial=is_trial)
     wishes = [_resolved(state, wish) for wish in wishes]
     if len({wish.kind for wish in wishes}) < len(wishes):
         raise _invalid("associationType", "may only appear once per request")
     wishes = [_completed(resource, wish, old.get(wish.kind), is_new=is_new) for wish in wishes]
     skipped = {wish.kind for wish in wishes if _check_change(state, call, resource, wish, old.get(wish.kind), is_new=is_new)}
-    lifecycles = {kind: one.lifecycle for kind, one in old.items()} | {one.kind: one.lifecycle for one in wishes if one.lifecycle}
+    lifecycles = {kind: association.lifecycle for kind, association in old.items()} | {
+        wish.kind: wish.lifecycle for wish in wishes if wish.lifecycle
+    }
     if len(set(lifecycles.values())) > 1:
         raise _invalid("lifecycle", f"all associations for a resource must have the same lifecycle, but got {lifecycles}")
     for wish in wishes:
@@ -278,9 +323,9 @@ def _apply(
             changes.add(*decision.records)
             schema = {"schema": decision.body | {"subject": _subject(wish)}}
         if wish.kind not in skipped:
-            made = _made(resource, wish, old.get(wish.kind), call.now_ms)
-            changes.add(changes.state.record(Key(ASSOCIATION, made.key), written(made.value)))
-            infos.append(_info(changes.state, made, call, with_schema=False) | schema)
+            stored = _made(resource, wish, old.get(wish.kind), call.now_ms)
+            changes.add(changes.state.record(Key(ASSOCIATION, stored.key), written(stored.value)))
+            infos.append(_info(changes.state, stored, call, with_schema=False) | schema)
     return infos
 
 
@@ -289,12 +334,16 @@ def _present(state: State, resource: Resource, *, is_new: bool, is_trial: bool) 
 
     A dry run may come before the topic has an id: then its name counts.
     """
-    found = _matching(state, lambda one: one.resource_id == resource.id)
-    if not found and is_new and is_trial and resource.id is None:
-        named = _matching(state, lambda one: _is_named(one, resource.name, resource.namespace))
-        latest = max(named, key=lambda one: (one.changed_ms, one.made_ms, one.resource_id), default=None)
-        found = [one for one in named if latest is not None and one.resource_id == latest.resource_id]
-    return {one.association_type: one for one in found}
+    associations = _matching(state, lambda association: association.resource_id == resource.id)
+    if not associations and is_new and is_trial and resource.id is None:
+        named = _matching(state, lambda association: _is_named(association, resource.name, resource.namespace))
+        latest = max(
+            named, key=lambda association: (association.changed_ms, association.made_ms, association.resource_id), default=None
+        )
+        associations = [
+            association for association in named if latest is not None and association.resource_id == latest.resource_id
+        ]
+    return {association.association_type: association for association in associations}
 
 
 def _resolved(state: State, wish: Wish) -> Wish:
@@ -310,7 +359,8 @@ def _completed(resource: Resource, wish: Wish, old: Association | None, *, is_ne
     """Fill in the subject of a requested association, and check that its fields agree with each other."""
     if old is None and not is_new:
         wish = _with_defaults(wish, is_new=False)
-    lifecycle, default = wish.lifecycle or (old.lifecycle if old else None), resource.default_subject(wish.kind)
+    lifecycle = wish.lifecycle or (old.lifecycle if old else None)
+    default = resource.default_subject(wish.kind)
     subject = wish.subject or (old.subject if old else default if lifecycle == STRONG else None)
     if subject is None:
         raise _invalid("subject", "must be provided for WEAK associations")
@@ -377,16 +427,23 @@ def _check_subject(state: State, wishes: list[Wish], wish: Wish, old: Associatio
         raise _invalid("schema", f"cannot be provided while subject '{subject}' is in IMPORT mode")
     if wish.schema is None and state.version(subject, LATEST) is None:
         raise RegistryError(Code.NO_ACTIVE_VERSION, f"No active (non-deleted) version exists for subject '{subject}'")
-    others = _matching(state, lambda one: one.subject == subject and one != old)
+    others = _matching(state, lambda association: association.subject == subject and association != old)
     if (wish.lifecycle or (old and old.lifecycle)) == WEAK:
-        if any(one.lifecycle == STRONG for one in others):
+        if any(association.lifecycle == STRONG for association in others):
             raise RegistryError(Code.SUBJECT_HAS_OWNER, f"A strong association already exists for subject '{subject}'")
         return
     if others:
         raise RegistryError(Code.SUBJECT_HAS_ASSOCIATION, f"An association already exists for subject '{subject}'")
     versions = state.versions(subject, with_deleted=True)
-    referring = [reference["subject"] for one in wishes if one.schema for reference in one.schema.get("references") or ()]
-    if subject in map(normal, referring) or any(state.referring_to(subject, one.number, with_deleted=True) for one in versions):
+    referring = [
+        reference["subject"]
+        for requested_wish in wishes
+        if requested_wish.schema
+        for reference in requested_wish.schema.get("references") or ()
+    ]
+    if subject in map(normal, referring) or any(
+        state.referring_to(subject, version.number, with_deleted=True) for version in versions
+    ):
         raise RegistryError(Code.REFERENCE_EXISTS, f"One or more references exist to the schema {subject}.")
 
 
@@ -396,7 +453,8 @@ def _made(resource: Resource, wish: Wish, old: Association | None, now_ms: int) 
     if old is not None:
         is_frozen = old.is_frozen if wish.is_frozen is None else wish.is_frozen
         return replace(old, lifecycle=lifecycle, is_frozen=is_frozen, changed_ms=now_ms)
-    subject, resource_id = _subject(wish), resource.id or ""
+    subject = _subject(wish)
+    resource_id = resource.id or ""
     digest = hashlib.md5(json.dumps([subject, resource_id, wish.kind, now_ms]).encode(), usedforsecurity=False).digest()
     return Association(
         resource.name, resource.namespace, resource.type, wish.kind, subject, resource_id, lifecycle, wish.is_frozen is True,
@@ -424,7 +482,7 @@ def _requests(call: Call) -> list[dict[str, Any]]:
 
 
 def _objects(value: Any, name: str) -> list[dict[str, Any]]:
-    if not isinstance(value, list) or not value or not all(isinstance(one, dict) for one in value):
+    if not isinstance(value, list) or not value or not all(isinstance(item, dict) for item in value):
         raise _invalid(name, "cannot be null or empty")
     return value
 
@@ -452,7 +510,9 @@ def _name(body: dict[str, Any], key: str) -> str:
 
 def _wish(resource: Resource, body: dict[str, Any], *, is_new: bool) -> Wish:
     """Parse and validate one association in a request."""
-    subject, kind, schema = body.get("subject"), body.get("associationType") or "value", body.get("schema")
+    subject = body.get("subject")
+    kind = body.get("associationType") or "value"
+    schema = body.get("schema")
     if subject is not None and (not isinstance(subject, str) or not subject or any(ord(letter) < 32 for letter in subject)):
         raise _invalid("subject", "must not be empty")
     if kind not in TYPES:
@@ -488,8 +548,8 @@ def _with_defaults(wish: Wish, *, is_new: bool) -> Wish:
     return replace(wish, lifecycle=lifecycle, is_frozen=lifecycle == STRONG)
 
 
-def _frozen(one: Association) -> RegistryError:
-    message = f"The association of type  '{one.association_type}' is frozen for subject '{one.subject}'"
+def _frozen(association: Association) -> RegistryError:
+    message = f"The association of type  '{association.association_type}' is frozen for subject '{association.subject}'"
     return RegistryError(Code.ASSOCIATION_FROZEN, message)
 
 

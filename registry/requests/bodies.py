@@ -41,19 +41,19 @@ def text_of(state: State, version: Version, call: Call) -> str:
 
 def _as_requested(state: State, version: Version, call: Call) -> dict[str, Any]:
     """Return the properties that the query parameters `format`, `referenceFormat` and `findTags` add or replace."""
-    made: dict[str, Any] = {}
+    properties: dict[str, Any] = {}
     if call.text("format").strip():
-        made["schema"] = text_of(state, version, call)
+        properties["schema"] = text_of(state, version, call)
     if (
         call.text("referenceFormat") == "qualified"
         and context_of(version.subject) != DEFAULT_CONTEXT
         and version.schema.references
     ):
-        made["references"] = [
+        properties["references"] = [
             reference.body | {"subject": beside(version.subject, reference.subject)} for reference in version.schema.references
         ]
     wanted = {tag for text in call.query.get("findTags", ()) for tag in text.split(",") if tag}
     if wanted:
-        found = parse(state, version.subject, version.schema).tags()
-        made["schemaTags"] = [one.body for one in found if ANY_TAG in wanted or wanted & set(one.tags)]
-    return made
+        all_tagged = parse(state, version.subject, version.schema).tags()
+        properties["schemaTags"] = [tagged.body for tagged in all_tagged if ANY_TAG in wanted or wanted & set(tagged.tags)]
+    return properties

@@ -12,12 +12,13 @@ from .settings import check_unused, check_writable
 
 def delete_version(state: State, call: Call) -> Decision:
     """Soft-delete a version, or permanently delete one that is soft-deleted already."""
-    subject, number = normal(call.path["subject"]), version_number(call.path["version"])
+    subject = normal(call.path["subject"])
+    number = version_number(call.path["version"])
     is_permanent = call.flag("permanent")
     version = find_version(state, subject, number, with_deleted=True)
-    place = f"Subject '{subject}' Version {version.number}"
+    label = f"Subject '{subject}' Version {version.number}"
     if version.is_deleted and not is_permanent:
-        message = f"{place} was soft deleted. Set permanent=true to delete permanently"
+        message = f"{label} was soft deleted. Set permanent=true to delete permanently"
         raise RegistryError(Code.VERSION_SOFT_DELETED, message)
     check_writable(state, subject)
     check_unused(state, version, with_deleted=is_permanent)
@@ -27,7 +28,7 @@ def delete_version(state: State, call: Call) -> Decision:
         value = schema_value(version, is_deleted=True)
         return Decision(version.number, (state.record(Key(SCHEMA, subject, version.number), value),))
     if not version.is_deleted:
-        message = f"{place} was not deleted first before being permanently deleted"
+        message = f"{label} was not deleted first before being permanently deleted"
         raise RegistryError(Code.VERSION_NOT_SOFT_DELETED, message)
     is_last = len(state.versions(subject, with_deleted=True)) == 1
     return Decision(version.number, _removal(state, subject, [version], is_whole=is_last))
@@ -39,7 +40,8 @@ def delete_subject(state: State, call: Call) -> Decision:
     Deleted schemas may still reference the subject, because scripts delete all subjects in any order. Confluent's registry
     allowed this before 8.1.2.
     """
-    subject, is_permanent = normal(call.path["subject"]), call.flag("permanent")
+    subject = normal(call.path["subject"])
+    is_permanent = call.flag("permanent")
     if not state.versions(subject, with_deleted=True):
         raise subject_not_found(subject)
     check_writable(state, subject)
@@ -50,7 +52,7 @@ def delete_subject(state: State, call: Call) -> Decision:
     if state.associated(subject):
         raise RegistryError(Code.SUBJECT_HAS_ASSOCIATION, f"An association already exists for subject '{subject}'")
     for version in versions:
-        if any(other.subject != subject for other in state.referring_to(subject, version.number, with_deleted=False)):
+        if any(referring.subject != subject for referring in state.referring_to(subject, version.number, with_deleted=False)):
             check_unused(state, version, with_deleted=False)
         if is_permanent and not version.is_deleted:
             message = f"Subject '{subject}' was not deleted first before being permanently deleted"

@@ -26,8 +26,10 @@ def get_types(_state: State, _call: Call) -> Decision:
 
 
 def get_contexts(state: State, call: Call) -> Decision:
-    found = [context for context in (DEFAULT_CONTEXT, *sorted(state.contexts)) if context.startswith(call.text("contextPrefix"))]
-    return Decision(page(found, call))
+    contexts = [
+        context for context in (DEFAULT_CONTEXT, *sorted(state.contexts)) if context.startswith(call.text("contextPrefix"))
+    ]
+    return Decision(page(contexts, call))
 
 
 def get_cluster(_state: State, call: Call) -> Decision:
@@ -49,23 +51,23 @@ def get_availability(_state: State, _call: Call) -> Decision:
 
 
 def get_subjects(state: State, call: Call) -> Decision:
-    found = []
+    subjects = []
     for subject in _with_prefix(state, call.query.get("subjectPrefix", [ANY_CONTEXT])[-1]):
         is_living = bool(state.versions(subject))
         if not is_living if call.flag("deletedOnly") else is_living or call.flag("deleted"):
-            found.append(subject)
-    return Decision(page(found, call))
+            subjects.append(subject)
+    return Decision(page(subjects, call))
 
 
 def get_versions(state: State, call: Call) -> Decision:
     subject = normal(call.path["subject"])
-    found = state.versions(subject, with_deleted=call.flag("deleted") or call.flag("deletedOnly"))
-    if not found:
+    listed = state.versions(subject, with_deleted=call.flag("deleted") or call.flag("deletedOnly"))
+    if not listed:
         raise subject_not_found(subject)
     if call.flag("deletedAsNegative"):
         versions = state.versions(subject, with_deleted=True)
-        return Decision(page([-one.number if one.is_deleted else one.number for one in versions], call))
-    return Decision(page([one.number for one in found if one.is_deleted or not call.flag("deletedOnly")], call))
+        return Decision(page([-version.number if version.is_deleted else version.number for version in versions], call))
+    return Decision(page([version.number for version in listed if version.is_deleted or not call.flag("deletedOnly")], call))
 
 
 def get_version(state: State, call: Call) -> Decision:
@@ -80,7 +82,7 @@ def get_referring(state: State, call: Call) -> Decision:
     """Respond with the ids of the schemas that reference a version."""
     version = _named(state, call, with_deleted=True)
     referring = state.referring_to(version.subject, version.number, with_deleted=call.flag("deleted"))
-    return Decision(page(sorted({one.id for one in referring}), call))
+    return Decision(page(sorted({version.id for version in referring}), call))
 
 
 def get_with_metadata(state: State, call: Call) -> Decision:
@@ -105,16 +107,16 @@ def get_schemas(state: State, call: Call) -> Decision:
     prefix = call.text("subjectPrefix")
     subjects = set(_with_prefix(state, prefix))
     aliases = _aliases(state, prefix) if call.flag("aliases") else {}
-    found = []
+    selected = []
     for subject in sorted(subjects | set(aliases)):
         versions = state.versions(subject, with_deleted=call.flag("deleted"))
-        found += versions[-1:] if call.flag("latestOnly") else versions
+        selected += versions[-1:] if call.flag("latestOnly") else versions
     if rule_type := call.text("ruleType"):
-        found = [version for version in found if rule_type in _rule_types(version)]
+        selected = [version for version in selected if rule_type in _rule_types(version)]
     if any(call.text(name) for name in ASSOCIATED):
-        found = [version for version in found if _is_chosen(state, version.subject, call)]
+        selected = [version for version in selected if _is_chosen(state, version.subject, call)]
     bodies = []
-    for version in page(found, call):
+    for version in page(selected, call):
         more = {"aliases": aliases.get(version.subject), "associations": _associations(state, version.subject, call)}
         bodies.append(version_body(state, version, call) | {name: value for name, value in more.items() if value})
     return Decision(bodies)
@@ -135,23 +137,23 @@ def _associations(state: State, subject: str, call: Call) -> list[dict[str, Any]
     if not (kinds or lifecycles or resource):
         return []
     return [
-        one.body
-        for one in state.associations.values()
-        if one.subject == subject
-        and (not kinds or one.association_type in kinds)
-        and (not lifecycles or one.lifecycle in lifecycles)
-        and (not resource or one.resource_type in resource)
+        association.body
+        for association in state.associations.values()
+        if association.subject == subject
+        and (not kinds or association.association_type in kinds)
+        and (not lifecycles or association.lifecycle in lifecycles)
+        and (not resource or association.resource_type in resource)
     ]
 
 
 def _aliases(state: State, prefix: str) -> dict[str, list[str]]:
     """Return the aliases that begin with the prefix, by the subject to which they lead."""
-    found = defaultdict[str, list[str]](list)
+    by_subject = defaultdict[str, list[str]](list)
     for alias in sorted(state.configs):
         target = state.configs[alias].get("alias")
         if target and _begins(alias, prefix):
-            found[beside(alias, target)].append(alias)
-    return found
+            by_subject[beside(alias, target)].append(alias)
+    return by_subject
 
 
 def _rule_types(version: Version) -> set[Any]:
@@ -184,16 +186,17 @@ def find_version(state: State, subject: str, number: int, *, with_deleted: bool)
 def anywhere(state: State, subject: str, find: Callable[[str], T | None]) -> T | None:
     """Return the first result of `find` for the subject or, if it names no context, for its name in any other context."""
     context, name = split(subject)
-    others = (joined(other, name) for other in sorted(state.contexts)) if context == DEFAULT_CONTEXT else ()
-    return next((found for one in (subject, *others) if (found := find(one)) is not None), None)
+    others = (joined(other_context, name) for other_context in sorted(state.contexts)) if context == DEFAULT_CONTEXT else ()
+    return next((result for candidate in (subject, *others) if (result := find(candidate)) is not None), None)
 
 
 def _named(state: State, call: Call, *, with_deleted: bool = False) -> Version:
     """Return the version that the path names, searching other contexts too. Raises RegistryError."""
-    subject, number = normal(call.path["subject"]), version_number(call.path["version"])
+    subject = normal(call.path["subject"])
+    number = version_number(call.path["version"])
     with_deleted = with_deleted or call.flag("deleted")
-    found = anywhere(state, subject, lambda one: state.version(one, number, with_deleted=with_deleted))
-    return found or find_version(state, subject, number, with_deleted=with_deleted)
+    version = anywhere(state, subject, lambda candidate: state.version(candidate, number, with_deleted=with_deleted))
+    return version or find_version(state, subject, number, with_deleted=with_deleted)
 
 
 def _with_prefix(state: State, prefix: str) -> Iterable[str]:
@@ -210,7 +213,8 @@ def _begins(subject: str, prefix: str) -> bool:
 
 def page(found: Sequence[T], call: Call) -> list[T]:
     """Return the part of a list that the query parameters `offset` and `limit` select."""
-    first, limit = max(0, call.number("offset", 0)), call.number("limit", -1)
+    first = max(0, call.number("offset", 0))
+    limit = call.number("limit", -1)
     return list(found[first:] if limit <= 0 else found[first : first + limit])
 
 
@@ -224,7 +228,7 @@ def get_by_id(state: State, call: Call) -> Decision:
     if call.text("subject") and call.takes_all:
         body = {"subject": version.subject, "version": version.number} | body
     if call.flag("includeSubjects"):  # of Karapace
-        body["subjects"] = list(_subjects(one for one in versions if not one.is_deleted))
+        body["subjects"] = list(_subjects(version for version in versions if not version.is_deleted))
     if call.flag("fetchMaxId"):
         body["maxId"] = state.last_ids[context_of(version.subject)]
     return Decision(body, about=_subjects(versions))
@@ -240,20 +244,20 @@ def get_subjects_of_id(state: State, call: Call) -> Decision:
 
 
 def get_versions_of_id(state: State, call: Call) -> Decision:
-    return Decision(page([{"subject": one.subject, "version": one.number} for one in _living(state, call)], call))
+    return Decision(page([{"subject": version.subject, "version": version.number} for version in _living(state, call)], call))
 
 
 def get_by_guid(state: State, call: Call) -> Decision:
-    places = sorted(state.guids.get(call.path["guid"].lower(), ()))
-    found = [version for context, number in places for version in state.having_id(context, number)]
-    if not found:
+    context_ids = sorted(state.guids.get(call.path["guid"].lower(), ()))
+    versions = [version for context, number in context_ids for version in state.having_id(context, number)]
+    if not versions:
         raise schema_not_found(call.path["guid"])
-    return Decision(stored_body(state, found[0], call), about=_subjects(found))
+    return Decision(stored_body(state, versions[0], call), about=_subjects(versions))
 
 
 def get_ids_of_guid(state: State, call: Call) -> Decision:
-    places = sorted(state.guids.get(call.path["guid"].lower(), ()))
-    return Decision([{"context": context, "id": number} for context, number in places])
+    context_ids = sorted(state.guids.get(call.path["guid"].lower(), ()))
+    return Decision([{"context": context, "id": number} for context, number in context_ids])
 
 
 def _subjects(versions: Iterable[Version]) -> tuple[str, ...]:
@@ -262,8 +266,8 @@ def _subjects(versions: Iterable[Version]) -> tuple[str, ...]:
 
 def _living(state: State, call: Call) -> list[Version]:
     """Return the versions that have the id in the path; soft-deleted ones only with `deleted=true`."""
-    _, found = _having_id(state, call)
-    return [version for version in found if call.flag("deleted") or not version.is_deleted]
+    _, versions = _having_id(state, call)
+    return [version for version in versions if call.flag("deleted") or not version.is_deleted]
 
 
 def _having_id(state: State, call: Call) -> tuple[Version, list[Version]]:
@@ -280,9 +284,11 @@ def _having_id(state: State, call: Call) -> tuple[Version, list[Version]]:
     subject = normal(call.text("subject"))
     context, name = split(subject)
 
-    def of(one: str) -> Version | None:
-        found = [version for version in state.having_id(context_of(one), number) if not name or version.subject == one]
-        return min(found, key=lambda version: version.is_deleted, default=None)
+    def of(candidate: str) -> Version | None:
+        versions = [
+            version for version in state.having_id(context_of(candidate), number) if not name or version.subject == candidate
+        ]
+        return min(versions, key=lambda version: version.is_deleted, default=None)
 
     version = anywhere(state, subject, of) if name else of(subject)
     if version is None and context == DEFAULT_CONTEXT:

@@ -60,7 +60,8 @@ def register(state: State, call: Call) -> Decision:
 
     A schema that the subject has already gets no new version. An id and a version can be chosen in mode IMPORT only.
     """
-    subject, body = checked(call.path["subject"]), call.object()
+    subject = checked(call.path["subject"])
+    body = call.object()
     if not split(subject)[1]:
         raise RegistryError(Code.INVALID_SUBJECT, f"The specified subject '{subject}' is not a valid.")
     wanted = requested(state, subject, body, call)
@@ -75,9 +76,9 @@ def register_schema(state: State, subject: str, wanted: Wanted, call: Call) -> D
     config = config_of(state, subject)
     if not (wanted.is_tagged or wanted.keeps_tags or any(config.get(name) for name in INHERITED)):
         given = _canonical(state, subject, wanted.schema, config, wanted)
-        found = given and find(state, subject, given, latest_only=wanted.version == LATEST)
-        if found and wanted.matches(found):
-            return _registered(state, found, call)
+        existing = given and find(state, subject, given, latest_only=wanted.version == LATEST)
+        if existing and wanted.matches(existing):
+            return _registered(state, existing, call)
     _check_mode(state, subject, has_id=wanted.id >= 0)
     earlier = state.versions(subject, with_deleted=True)
     number = earlier[-1].number + 1 if earlier else 1
@@ -90,44 +91,46 @@ def register_schema(state: State, subject: str, wanted: Wanted, call: Call) -> D
     for reference in canonical.references:
         if state.associated(beside(subject, reference.subject), lifecycle=STRONG):
             raise not_permitted(f"Subject '{reference.subject}' has a strong association and cannot be referenced")
-    if wanted.version == 0 and (found := find(state, subject, canonical)) and wanted.id in (-1, found.id):
-        return _registered(state, found, call)
-    found = _find_inexact(state, subject, schema, canonical, wanted) if wanted.version == 0 and wanted.id < 0 else None
-    if found and parse(state, subject, found.schema).tags() == parse(state, subject, canonical).tags():
-        return _registered(state, found, call)  # but not without tags, on which rules for masking and encryption depend
+    if wanted.version == 0 and (existing := find(state, subject, canonical)) and wanted.id in (-1, existing.id):
+        return _registered(state, existing, call)
+    existing = _find_inexact(state, subject, schema, canonical, wanted) if wanted.version == 0 and wanted.id < 0 else None
+    if existing and parse(state, subject, existing.schema).tags() == parse(state, subject, canonical).tags():
+        return _registered(state, existing, call)  # but not without tags, on which rules for masking and encryption depend
     if len(schema_value(Version(subject, number, 0, canonical))) > call.record_bytes_max:
         raise too_large(call.record_bytes_max)
-    is_repaired = found is not None and found == state.version(subject, LATEST)  # the same schema, now with its tags
+    is_repaired = existing is not None and existing == state.version(subject, LATEST)  # the same schema, now with its tags
     if not (is_repaired or is_copying(state, subject) or call.flag("force")):
         check_compatible(state, subject, canonical)
-    made = _next_version(state, subject, canonical, wanted, number)
-    made = replace(made, made_ms=call.now_ms, is_exact=canonical.type != AVRO)
-    return _registered(state, made, call, _records(state, made))
+    version = _next_version(state, subject, canonical, wanted, number)
+    version = replace(version, made_ms=call.now_ms, is_exact=canonical.type != AVRO)
+    return _registered(state, version, call, _records(state, version))
 
 
 def find_schema(state: State, call: Call) -> Decision:
     """Respond with the version of the subject that has the schema in the request's body."""
-    subject, body = normal(call.path["subject"]), call.object()
-    wanted, with_deleted = requested(state, subject, body, call), call.flag("deleted")
+    subject = normal(call.path["subject"])
+    body = call.object()
+    wanted = requested(state, subject, body, call)
+    with_deleted = call.flag("deleted")
 
-    def search(one: str) -> Version | None:
-        config = config_of(state, one)
+    def search(candidate: str) -> Version | None:
+        config = config_of(state, candidate)
         try:
-            given = _canonical(state, one, wanted.schema, config, wanted)
+            given = _canonical(state, candidate, wanted.schema, config, wanted)
         except RegistryError:
-            if one == subject:
+            if candidate == subject:
                 raise
             return None  # the schema refers to others, which are not in this context
-        latest = state.version(one, LATEST)
-        if given is None or (found := find(state, one, given, with_deleted=with_deleted)) or latest is None:
-            return found if given is not None else None
+        latest = state.version(candidate, LATEST)
+        if given is None or (match := find(state, candidate, given, with_deleted=with_deleted)) or latest is None:
+            return match if given is not None else None
         whole = completed(given, latest.schema, config, None, is_numbered=False)
-        found = find(state, one, whole, with_deleted=with_deleted)
+        match = find(state, candidate, whole, with_deleted=with_deleted)
         for form in (given, whole):  # another client may have registered the normal text
-            found = found or _find_inexact(
-                state, one, wanted.schema, form, replace(wanted, is_normalized=True), with_deleted=with_deleted
+            match = match or _find_inexact(
+                state, candidate, wanted.schema, form, replace(wanted, is_normalized=True), with_deleted=with_deleted
             )
-        return found
+        return match
 
     version = anywhere(state, subject, search)
     if version is None:
@@ -137,7 +140,8 @@ def find_schema(state: State, call: Call) -> Decision:
 
 def check_version(state: State, call: Call) -> Decision:
     """Respond whether the schema in the request's body is compatible with one version of the subject."""
-    subject, number = normal(call.path["subject"]), version_number(call.path["version"])
+    subject = normal(call.path["subject"])
+    number = version_number(call.path["version"])
     version = state.version(subject, number)
     if version is None and number != LATEST:
         raise version_not_found(number)
@@ -178,10 +182,11 @@ def requested(state: State, subject: str, body: dict[str, Any], call: Call) -> W
         raise RegistryError(Code.UNPROCESSABLE, f"The request's body is no schema: {error!r}") from None
     check_size(schema, call.record_bytes_max)
     checked_rules(schema.rule_set)
-    schema = replace(schema, references=tuple(_exact(state, subject, one) for one in schema.references))
+    schema = replace(schema, references=tuple(_exact(state, subject, reference) for reference in schema.references))
     version = _number(body, "version", 0)
     if added or removed:
-        schema, version = tagged(state, subject, schema, added, removed), version or LATEST
+        schema = tagged(state, subject, schema, added, removed)
+        version = version or LATEST
     return Wanted(
         schema,
         _number(body, "id", -1),
@@ -239,13 +244,14 @@ def _completed(state: State, subject: str, wanted: Wanted, config: Mapping[str, 
 
     A request without a text means the latest schema with other metadata.
     """
-    latest, schema = state.version(subject, LATEST), wanted.schema
+    latest = state.version(subject, LATEST)
+    schema = wanted.schema
     if not schema.text.strip():
         if latest is None:
             raise invalid_schema("Empty schema")
         schema = replace(latest.schema, metadata=schema.metadata, rule_set=schema.rule_set)
     if wanted.keeps_tags and latest is not None:
-        tags = {one.place: one.tags for one in parse(state, subject, latest.schema).tags()}
+        tags = {tagged_target.place: tagged_target.tags for tagged_target in parse(state, subject, latest.schema).tags()}
         schema = tagged(state, subject, schema, tags, {}) if tags else schema
     before = None if latest is None else latest.schema
     return completed(schema, before, config, number, is_numbered=wanted.version != 0)
@@ -274,19 +280,20 @@ def _find_inexact(
 
     Its client thereby keeps its id.
     """
-    versions = [one for one in state.versions(subject, with_deleted=with_deleted)[::-1] if not one.is_exact]
+    versions = [version for version in state.versions(subject, with_deleted=with_deleted)[::-1] if not version.is_exact]
     texts = parse(state, subject, sent).former_texts() if versions and not wanted.is_tagged else []
     for text in texts if wanted.is_normalized else texts[:1]:
         with suppress(RegistryError):
-            if text != canonical.text and (found := next(_alike(state, subject, replace(canonical, text=text), versions), None)):
-                return found
+            if text != canonical.text and (match := next(_alike(state, subject, replace(canonical, text=text), versions), None)):
+                return match
     return None
 
 
 def find_wanted(state: State, subject: str, wanted: Wanted) -> Version | None:
     """Return the existing version that a registration of this schema would respond with, or None."""
     config = config_of(state, subject)
-    given, latest = _canonical(state, subject, wanted.schema, config, wanted), state.version(subject, LATEST)
+    given = _canonical(state, subject, wanted.schema, config, wanted)
+    latest = state.version(subject, LATEST)
     if given is None or latest is None:
         return None
     return find(state, subject, given) or find(state, subject, completed(given, latest.schema, config, None, is_numbered=False))
@@ -296,9 +303,9 @@ def _alike(state: State, subject: str, schema: Schema, versions: list[Version]) 
     """Yield the versions whose schemas have the same meaning, metadata and rules as this one."""
     meaning = parse(state, subject, schema).meaning
     for version in versions:
-        other = version.schema
-        is_whole = not schema.references and other.references  # the types of other schemas are written out
-        is_like = other.type == schema.type and (is_whole or schema.references == other.references)
+        stored = version.schema
+        is_whole = not schema.references and stored.references  # the types of other schemas are written out
+        is_like = stored.type == schema.type and (is_whole or schema.references == stored.references)
         if is_like and _has_metadata(schema, version) and _meaning(state, version) == meaning:
             yield version
 
@@ -316,25 +323,25 @@ def _meaning(state: State, version: Version) -> str | None:
 
 def _has_metadata(schema: Schema, version: Version) -> bool:
     """Return whether the schema has the same metadata and rules as the version. Either may lack the version number."""
-    other = version.schema
-    number, others = property_of(schema.metadata, VERSION), property_of(other.metadata, VERSION)
-    if number is not None and others is None and number != str(version.number):
+    stored = version.schema
+    number, stored_number = property_of(schema.metadata, VERSION), property_of(stored.metadata, VERSION)
+    if number is not None and stored_number is None and number != str(version.number):
         return False
-    if rules_meaning(schema.rule_set) != rules_meaning(other.rule_set):
+    if rules_meaning(schema.rule_set) != rules_meaning(stored.rule_set):
         return False
-    if (number is None) != (others is None):
-        return without_version(schema.metadata) == without_version(other.metadata)
-    return schema.metadata == other.metadata
+    if (number is None) != (stored_number is None):
+        return without_version(schema.metadata) == without_version(stored.metadata)
+    return schema.metadata == stored.metadata
 
 
 def _check_mode(state: State, subject: str, *, has_id: bool) -> None:
     """Raise RegistryError unless the subject's mode allows a registration with, or without, a chosen id."""
     check_writable(state, subject)
-    place = f"Subject {subject} in context {context_of(subject)}"
+    label = f"Subject {subject} in context {context_of(subject)}"
     if has_id and not is_copying(state, subject):
-        raise not_permitted(f"{place} is not in import mode")
+        raise not_permitted(f"{label} is not in import mode")
     if not has_id and mode_of(state, subject) != READWRITE:
-        raise not_permitted(f"{place} is not in read-write mode")
+        raise not_permitted(f"{label} is not in read-write mode")
 
 
 def check_compatible(state: State, subject: str, schema: Schema) -> None:
@@ -349,10 +356,10 @@ def _next_version(state: State, subject: str, schema: Schema, wanted: Wanted, nu
     """Build the new version, with the id that the client chose, or that the schema has or had, or else a new one."""
     context = context_of(subject)
     schema = _as_stored(state, context, schema, wanted.id)
-    if wanted.id >= 0 and any(one.schema != schema for one in state.having_id(context, wanted.id)):
+    if wanted.id >= 0 and any(version.schema != schema for version in state.having_id(context, wanted.id)):
         raise not_permitted(f"Overwrite new schema with id {wanted.id} in context {context} is not permitted.")
     known_id = state.ids.get((context, schema)) or state.gone_id(context, schema) or -1
-    chosen = next((one for one in (wanted.id, known_id) if one >= 0), state.last_ids.get(context, 0) + 1)
+    chosen = next((candidate for candidate in (wanted.id, known_id) if candidate >= 0), state.last_ids.get(context, 0) + 1)
     if wanted.version > 0 and wanted.version != number:
         if not is_copying(state, subject):
             raise invalid_schema("Version is not one more than previous version")
@@ -365,9 +372,9 @@ def _as_stored(state: State, context: str, schema: Schema, wanted_id: int) -> Sc
     if not schema.rule_set or (wanted_id < 0 and (context, schema) in state.ids):
         return schema
     alike = {
-        number: other
-        for (place, other), number in state.ids.items()
-        if other.text == schema.text and place == context and wanted_id in (-1, number) and is_same(other, schema)
+        number: stored
+        for (id_context, stored), number in state.ids.items()
+        if stored.text == schema.text and id_context == context and wanted_id in (-1, number) and is_same(stored, schema)
     }
     return alike[min(alike)] if alike else schema
 
@@ -377,7 +384,8 @@ def _records(state: State, version: Version) -> tuple[Record, ...]:
 
     Earlier soft-deleted versions with the same id are removed, unless they are referenced.
     """
-    subject, context = version.subject, context_of(version.subject)
+    subject = version.subject
+    context = context_of(version.subject)
     records = []
     if context != DEFAULT_CONTEXT and context not in state.contexts:
         records.append(state.record(Key(CONTEXT, context), written({"tenant": "default", "context": context})))

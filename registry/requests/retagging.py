@@ -17,7 +17,8 @@ from .registering import Wanted, register_schema, tagged
 
 def change_tags(state: State, call: Call) -> Decision:
     """Register a new version that is an existing one with other tags, metadata or rules."""
-    subject, body = checked(call.path["subject"]), call.object()
+    subject = checked(call.path["subject"])
+    body = call.object()
     old = find_version(state, subject, version_number(call.path["version"]), with_deleted=False)
     try:
         added, removed = (requested_tags(body.get(name)) for name in ("tagsToAdd", "tagsToRemove"))
@@ -34,7 +35,8 @@ def change_tags(state: State, call: Call) -> Decision:
 
 def _rules(state: State, subject: str, body: dict[str, Any], number: int) -> str:
     """Return the new version's rule set: the request's `ruleSet`, or the previous version's with rules merged and removed."""
-    given, removed = rule_set_text(body.get("ruleSet")), body.get("rulesToRemove")
+    given = rule_set_text(body.get("ruleSet"))
+    removed = body.get("rulesToRemove")
     if body.get("rulesToMerge") is None and removed is None:
         return checked_rules(given)
     if given:

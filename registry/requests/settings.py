@@ -44,9 +44,9 @@ def mode_of(state: State, subject: str) -> str:
     return state.modes.get(subject) or _outer(state.modes, subject) or READWRITE
 
 
-def _outer(held: Mapping[str, V], subject: str) -> V | None:
+def _outer(by_scope: Mapping[str, V], subject: str) -> V | None:
     """Return the setting of the subject's context, or else that of the global context; None if neither has one."""
-    return next((held[scope] for scope in (joined(context_of(subject), ""), EVERYWHERE) if scope in held), None)
+    return next((by_scope[scope] for scope in (joined(context_of(subject), ""), EVERYWHERE) if scope in by_scope), None)
 
 
 def is_copying(state: State, subject: str) -> bool:
@@ -87,7 +87,8 @@ def get_config(state: State, call: Call) -> Decision:
 
 def put_config(state: State, call: Call) -> Decision:
     """Update the configuration of a subject or context. Settings that the request does not name stay; null removes one."""
-    scope, body = checked(_scope(call), of_settings=True), call.object()
+    scope = checked(_scope(call), of_settings=True)
+    body = call.object()
     changed = {name: body[name] for name in SETTINGS if name in body}
     if "compatibility" in body or "compatibilityLevel" in body:
         changed["compatibilityLevel"] = body.get("compatibility", body.get("compatibilityLevel"))
@@ -148,7 +149,8 @@ def put_mode(state: State, call: Call) -> Decision:
 
     Unless it is forced, IMPORT needs an empty subject, because ids and versions will come from another registry.
     """
-    scope, body = checked(_scope(call), of_settings=True), call.object()
+    scope = checked(_scope(call), of_settings=True)
+    body = call.object()
     mode = body.get("mode")
     if mode is None and "mode" in body:
         return Decision({"mode": None}, _without_mode(state, scope))
@@ -182,12 +184,15 @@ def _cleared(state: State, scope: str) -> tuple[Record, ...]:
 
 def delete_mode(state: State, call: Call) -> Decision:
     """Remove the mode of a subject or context; with `recursive`, also the modes of all subjects in the context."""
-    scope, is_recursive = _scope(call), call.flag("recursive")
+    scope = _scope(call)
+    is_recursive = call.flag("recursive")
     if scope not in state.modes and scope not in ("", EVERYWHERE) and not is_recursive:
         raise subject_not_found(scope)
     records = _without_mode(state, scope)
     if is_recursive and not split(scope)[1]:
-        records += tuple(state.record(Key(MODE, one), None) for one in _within(sorted(state.modes), scope) if one != scope)
+        records += tuple(
+            state.record(Key(MODE, subject), None) for subject in _within(sorted(state.modes), scope) if subject != scope
+        )
     deleted = state.modes.get(scope, READWRITE if scope in ("", EVERYWHERE) else None)
     return Decision({"mode": deleted} if deleted else {}, records)
 

@@ -47,9 +47,13 @@ class Examination:
 
         `exempt` has the indexes of the records that need no schema.
         """
-        self._batch, self._header, self._exempt = batch, header, exempt
-        self._bytes_max, self._part_bytes_max = decompressed_bytes_max, part_bytes_max
-        self._rules, self._known = rules, known
+        self._batch = batch
+        self._header = header
+        self._exempt = exempt
+        self._bytes_max = decompressed_bytes_max
+        self._part_bytes_max = part_bytes_max
+        self._rules = rules
+        self._known = known
         self._learned = Facts()  # fetched for this batch. Only this batch may rely on what they say does not exist
         self.question = Question()
         self.errors: list[RecordError] = []
@@ -66,7 +70,8 @@ class Examination:
         Raises BatchError for records that cannot be read. Raises TooMuchWork if the effort is used up, or if a schema must be
         parsed and `may_parse` is False.
         """
-        self.question, self.errors = Question(), []
+        self.question = Question()
+        self.errors = []
         key, value = (
             None if rules is None else _Part(rules, self, effort, may_parse) for rules in (self._rules.key, self._rules.value)
         )
@@ -75,13 +80,13 @@ class Examination:
             effort.spend(1)
             if index in self._exempt:
                 continue
-            found = None
+            reason = None
             if value is not None and value_data is not None:
-                found = value.objection(value_data, headers)
-            if found is None and key is not None and key_data is not None:
-                found = key.objection(key_data, headers)
-            if found is not None:
-                self.errors.append(RecordError(self.index, found))
+                reason = value.objection(value_data, headers)
+            if reason is None and key is not None and key_data is not None:
+                reason = key.objection(key_data, headers)
+            if reason is not None:
+                self.errors.append(RecordError(self.index, reason))
             if len(self.errors) >= RECORD_ERRORS_MAX or len(self.question.schemas) >= QUESTIONS_MAX:
                 break
 
@@ -109,10 +114,10 @@ class Examination:
 
     def has_schemas(self, subject: str) -> bool:
         """Return whether the subject has schemas. If that is not known yet, add the subject to `question` and return False."""
-        found = self._learned.subjects.get(subject, self._known.subjects.get(subject))
-        if found is None:
+        has_schemas = self._learned.subjects.get(subject, self._known.subjects.get(subject))
+        if has_schemas is None:
             self.question.subjects[subject] = None
-        return bool(found)
+        return bool(has_schemas)
 
     def confirms(self, name: str, fact: Fact) -> bool:
         """Return whether the schema's subjects were fetched for this batch. If not, add the schema to `question`."""
@@ -137,8 +142,10 @@ class _Part:
     """The validator of the keys, or of the values, during one run."""
 
     def __init__(self, rules: PartRules, examination: Examination, effort: Effort, may_parse: bool) -> None:
-        self._rules, self._examination = rules, examination
-        self._effort, self._may_parse = effort, may_parse
+        self._rules = rules
+        self._examination = examination
+        self._effort = effort
+        self._may_parse = may_parse
         self._accepted: dict[bytes, Fact] = {}  # by the first five bytes, if these alone show that the schema is allowed
         self._header = HEADERS[rules.part]
 
@@ -147,16 +154,16 @@ class _Part:
         named_by = headers.get(self._header)
         fact = self._accepted.get(data[:ID_END]) if named_by is None else None
         if fact is not None:
-            found = self._mismatch(fact, data, ID_END, FIRST) if self._rules.decodes else None
+            reason = self._mismatch(fact, data, ID_END, FIRST) if self._rules.decodes else None
         elif self._rules.is_optional and not self._examination.has_schemas(self._rules.subject):
             return None
         else:
-            found = self._judged(data, named_by)
-        if found is None or (self._rules.is_optional and not self._examination.confirms_schemas(self._rules.subject)):
+            reason = self._look_up_and_check(data, named_by)
+        if reason is None or (self._rules.is_optional and not self._examination.confirms_schemas(self._rules.subject)):
             return None
-        return f"The {self._rules.part} {found}."
+        return f"The {self._rules.part} {reason}."
 
-    def _judged(self, data: bytes, named_by: bytes | None) -> str | None:
+    def _look_up_and_check(self, data: bytes, named_by: bytes | None) -> str | None:
         """Look up the schema that the data or the header `named_by` names, and return why the data are refused, or None."""
         frame = data if named_by is None else named_by
         try:
@@ -196,14 +203,15 @@ class _Part:
         """Decode the data from `position`, and return why they do not fit the schema, or None."""
         if self._examination.question:
             return None  # the batch is examined again
-        if (found := self._examination.check_size(data)) is not None:
-            return found
+        reason = self._examination.check_size(data)
+        if reason is not None:
+            return reason
         self._check_parsed(fact)
         try:
-            found = fact.parse().mismatch(data[position:], indexes, self._effort)
+            reason = fact.parse().mismatch(data[position:], indexes, self._effort)
         except RegistryError as error:
-            found = str(error)
-        return None if found is None else f"does not fit its schema: {found}"
+            reason = str(error)
+        return None if reason is None else f"does not fit its schema: {reason}"
 
     def _check_parsed(self, fact: Fact) -> None:
         """Raise TooMuchWork if the schema still has to be parsed and this run may not do that: parsing can take seconds."""

@@ -86,23 +86,23 @@ def answer_question(state: State, body: bytes) -> dict[str, Any]:
     """Look up the schemas and subjects of an encoded `Question`, and return the answer. Runs on the leader of `_schemas`."""
     question = json.loads(body)
     schemas: dict[str, Any] = {}
-    left = TEXT_MAX
+    characters_left = TEXT_MAX
     aliases = defaultdict(list)
     for alias in sorted(name for name, config in state.configs.items() if config.get("alias")):
         aliases[target(state, alias)].append(alias)
-    for name, known in question["schemas"].items():
-        if left <= 0:
+    for name, known_guid in question["schemas"].items():
+        if characters_left <= 0:
             break
-        version, subjects = _found(state, name)
+        version, subjects = _version_and_subjects(state, name)
         if version is None:
             schemas[name] = None
             continue
         subjects += [alias for subject in subjects for alias in aliases[subject]]
         schemas[name] = {"guid": version.schema.guid, "subjects": subjects}
-        if known != version.schema.guid:
+        if known_guid != version.schema.guid:
             added = _texts(state, version)
             schemas[name] |= added
-            left -= len(added["text"]) + sum(len(text) for _, text in added["referenced"])
+            characters_left -= len(added["text"]) + sum(len(text) for _, text in added["referenced"])
     return {"schemas": schemas, "subjects": {name: bool(state.versions(target(state, name))) for name in question["subjects"]}}
 
 
@@ -123,13 +123,13 @@ def read_answer(body: bytes, known: Mapping[str, Fact | None]) -> Facts:
     return facts
 
 
-def _found(state: State, name: str) -> tuple[Version | None, list[str]]:
+def _version_and_subjects(state: State, name: str) -> tuple[Version | None, list[str]]:
     """Return a version whose schema has this id or GUID, or None, and the subjects in which the schema is not deleted."""
     context, name = split(name)
     if name.isdecimal():
         ids: Iterable[int] = (int(name),)
     else:
-        ids = [number for other, number in state.guids.get(name, ()) if other == context]
+        ids = [number for id_context, number in state.guids.get(name, ()) if id_context == context]
     versions = [version for number in ids for version in state.having_id(context, number)]
     living = [version for version in versions if not version.is_deleted]
     return (versions[0] if versions else None), sorted({version.subject for version in living})
