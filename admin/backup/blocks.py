@@ -59,9 +59,9 @@ def summaries(path: Place, size: int) -> Iterator[Summary]:
     with _opened(path, size) as file:
         position = len(MAGIC)
         while position < size:
-            found, _checksum = _head(file, path, position, size)
-            yield found
-            position += HEAD_SIZE + found.size
+            summary, _checksum = _head(file, path, position, size)
+            yield summary
+            position += HEAD_SIZE + summary.size
 
 
 def read_block(path: Place, partition: int, summary: Summary) -> Block:
@@ -85,11 +85,13 @@ def _opened(path: Place, size: int) -> BinaryIO:
         file = path.open("rb")
     except FileNotFoundError:
         raise DamagedFile(f"{path} is missing") from None
-    if (found := file.seek(0, 2)) < size:
+    actual_size = file.seek(0, 2)
+    if actual_size < size:
         file.close()
-        raise DamagedFile(f"{path} has {found} bytes instead of {size}")
+        raise DamagedFile(f"{path} has {actual_size} bytes instead of {size}")
     file.seek(0)
-    if (magic := file.read(len(MAGIC))) != MAGIC:
+    magic = file.read(len(MAGIC))
+    if magic != MAGIC:
         file.close()
         raise DamagedFile(f"{path} begins with {magic!r} instead of {MAGIC!r}")
     return file
@@ -110,9 +112,9 @@ def _head(file: BinaryIO, path: Place, position: int, end: int) -> tuple[Summary
 
 def _read(file: BinaryIO, path: Place, partition: int, position: int, end: int) -> Block:
     """Read, verify and decompress the block at `position`. Raises DamagedFile."""
-    found, checksum = _head(file, path, position, end)
+    summary, checksum = _head(file, path, position, end)
     file.seek(position + FRAME.size)
-    content = file.read(SUMMARY.size + found.size)
+    content = file.read(SUMMARY.size + summary.size)
     if crc32c(content) != checksum:
         raise DamagedFile(f"{path}: the block at byte {position} is damaged: its checksum is wrong")
     columns: list[Any] = msgpack.unpackb(

@@ -105,7 +105,7 @@ class TopicCopy:
     @property
     def earlier_size(self) -> int:
         """The bytes that the earlier copies of a compacted topic take."""
-        return sum(file.size for partition in self.partitions.values() for one in partition.earlier for file in one.files)
+        return sum(file.size for partition in self.partitions.values() for copy in partition.earlier for file in copy.files)
 
 
 @dataclass(slots=True)
@@ -173,9 +173,11 @@ class Catalogue:
         if content["format"] not in (FORMAT, FORMAT_WITH_EARLIER):
             raise AdminError(f"{path} has a newer format than this version of quorumlog can read: {content['format']}")
         groups = content.pop("groups")
-        found = Backup(**content)
-        found.groups = {group: {topic: _by_number(ones) for topic, ones in topics.items()} for group, topics in groups.items()}
-        return found
+        backup = Backup(**content)
+        backup.groups = {
+            group: {topic: _by_number(offsets) for topic, offsets in topics.items()} for group, topics in groups.items()
+        }
+        return backup
 
     def save(self, backup: Backup) -> None:
         write_document(self.root / BACKUP, asdict(backup))
@@ -193,7 +195,7 @@ class Catalogue:
             content.get("share_starts", []),
             content.get("tenants", {}),
             content.get("subscriptions", {}),
-            {name: [Omission(**one) for one in some] for name, some in content.get("left_out", {}).items()},
+            {name: [Omission(**omission) for omission in omissions] for name, omissions in content.get("left_out", {}).items()},
         )
 
     def save_settings(self, settings: Settings) -> None:
@@ -212,20 +214,20 @@ class Catalogue:
         """Read the document that describes the backup of one topic. Raises DamagedFile."""
         content = read_document(self.folder(name) / TOPIC)
         partitions = content.pop("partitions")
-        found = TopicCopy(**content)
+        topic = TopicCopy(**content)
         # An older version does not record when it has copied a topic again, but then it has removed files.
-        since_ms = found.read_ms if found.file_count > sum(len(one["files"]) for one in partitions.values()) else 0
-        for number, one in _by_number(partitions).items():
-            found.partitions[number] = _partition({"since_ms": since_ms, **one})
-        return found
+        since_ms = topic.read_ms if topic.file_count > sum(len(partition["files"]) for partition in partitions.values()) else 0
+        for number, partition in _by_number(partitions).items():
+            topic.partitions[number] = _partition({"since_ms": since_ms, **partition})
+        return topic
 
     def save_topic(self, topic: TopicCopy) -> None:
         write_document(self.folder(topic.name) / TOPIC, asdict(topic))
 
     def remove_leftovers(self, topic: TopicCopy) -> None:
         """Delete the topic's data files that its document does not list, and truncate the others to their listed sizes."""
-        copies = [one for partition in topic.partitions.values() for one in (*partition.earlier, partition)]
-        sizes = {file.name: file.size for one in copies for file in one.files}
+        copies = [copy for partition in topic.partitions.values() for copy in (*partition.earlier, partition)]
+        sizes = {file.name: file.size for copy in copies for file in copy.files}
         folder = self.folder(topic.name)
         if isinstance(folder, ObjectPath):
             for name in folder.names():
@@ -242,13 +244,14 @@ class Catalogue:
 def _partition(content: Mapping[str, Any]) -> PartitionCopy:
     """Build a `PartitionCopy`, with its earlier copies, from the JSON of a topic's document."""
     files = [DataFile(**file) for file in content["files"]]
-    last_epoch, earlier = content.get("last_epoch", content["epoch"]), [*map(_partition, content.get("earlier", ()))]
+    last_epoch = content.get("last_epoch", content["epoch"])
+    earlier = [*map(_partition, content.get("earlier", ()))]
     return PartitionCopy(content["next"], content["epoch"], files, last_epoch, content["since_ms"], earlier)
 
 
-def _by_number(found: Mapping[str, Any]) -> dict[int, Any]:
+def _by_number(by_text: Mapping[str, Any]) -> dict[int, Any]:
     """Convert the keys of a JSON object to partition numbers."""
-    return {int(number): one for number, one in found.items()}
+    return {int(number): value for number, value in by_text.items()}
 
 
 def _checksum(content: Any) -> str:

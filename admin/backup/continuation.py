@@ -17,16 +17,20 @@ def next_offsets(admin: Admin, topic: TopicCopy, logs: Mapping[int, Span]) -> di
 
     Raises AdminError if a log does not continue the copied records.
     """
-    found, positions = {}, {}
+    offsets = {}
+    positions = {}
     for number in sorted(topic.partitions.keys() & logs.keys()):
-        copied, log = topic.partitions[number], logs[number]
+        copied = topic.partitions[number]
+        log = logs[number]
         if copied.next > log.end:
             raise AdminError(f"partition {number} ends at offset {log.end}, but the backup already has {copied.next}: {LOST}")
-        found[number] = copied.next
+        offsets[number] = copied.next
         if copied.last_epoch is not None and copied.files and copied.files[-1].last >= log.start:
             positions[number] = StoredPosition(copied.next, epoch=copied.last_epoch, epoch_offset=copied.files[-1].last + 1)
     try:
-        return found | {number: one.offset for number, one in (resume(admin, topic.name, positions) if positions else {}).items()}
+        return offsets | {
+            number: position.offset for number, position in (resume(admin, topic.name, positions) if positions else {}).items()
+        }
     except PartialFailure as failure:
         for number, error in failure.errors.items():
             if isinstance(error, Diverged):

@@ -89,7 +89,10 @@ class Creation:
 
         Hold `locked(catalogue.root)` from here to the end of `run`. Raises AdminError.
         """
-        self._admin, self._catalogue, self._notify, self._progress = admin, catalogue, observer.notify, observer.progress
+        self._admin = admin
+        self._catalogue = catalogue
+        self._notify = observer.notify
+        self._progress = observer.progress
         cluster = admin.metadata()
         self.backup = catalogue.load() if (catalogue.root / BACKUP).exists() else Backup(cluster.cluster_id or "")
         if self.backup.cluster_id != (cluster.cluster_id or ""):
@@ -100,8 +103,10 @@ class Creation:
         topics = [topic for topic in cluster.topics.values() if topic.name not in INTERNAL]
         self._replicas = {topic.name: topic.replication_factor for topic in topics}
         self._brokers = set(cluster.brokers)
-        holders = {node for topic in cluster.topics.values() for one in topic.partitions for node in one.replicas}
-        self._down = sorted(holders - self._brokers)
+        replica_nodes = {
+            node for topic in cluster.topics.values() for partition in topic.partitions for node in partition.replicas
+        }
+        self._down_brokers = sorted(replica_nodes - self._brokers)
         self._settings = catalogue.load_settings() or Settings()
         self.names = chosen(list(self._replicas), patterns)
         self.problems: list[str] = []
@@ -112,40 +117,40 @@ class Creation:
 
     def planned(self) -> list[Work]:
         """Return the offsets to read from each selected topic. A topic that cannot be continued is added to `problems`."""
-        found = []
+        plans = []
         owners = {name.lower(): name for name in self.backup.topics}
         for name in self.names:
             try:
                 self._catalogue.refuse_shared_folder(name, owners.setdefault(name.lower(), name))
-                found.append(self._work(name))
+                plans.append(self._plan_topic(name))
             except AdminError as error:
                 self.problems.append(f"{name}: {error}")
         try:
             self._find_left_out(CLUSTER, self.names)
         except AdminError as error:
             self.problems.append(f"what the backup leaves out is not known: {error}")
-        return found
+        return plans
 
     def _find_left_out(self, subject: str, topics: Sequence[str]) -> None:
         """Record in `left_out` the state that a backup cannot contain, for one topic or for CLUSTER.
 
         Omitted records are listed under their topic, so that the restore of another topic does not fail.
         """
-        known = self.left_out.setdefault(subject, [])
+        omissions = self.left_out.setdefault(subject, [])
         for state_kind in state_kinds(CopyMethod.FILES, Outcome.LEFT):
             if (state_kind in RECORDS) == (subject != CLUSTER):
-                for one in find(self._admin, CopyMethod.FILES, state_kind, topics):
+                for omission in find(self._admin, CopyMethod.FILES, state_kind, topics):
                     if not self._has_advised:
                         self._has_advised = True
                         self._notify("the advice below on what is left out applies after a restore, not now")
-                    self._note(replace(one, message=f"left out: {one.message}"), known)
+                    self._note(replace(omission, message=f"left out: {omission.message}"), omissions)
 
     def _note_unreadable(self, message: str) -> None:
         self._note(Omission("unreadable", message), self.left_out[CLUSTER])
 
-    def _note(self, omission: Omission, known: list[Omission]) -> None:
-        if omission not in known:
-            known.append(omission)
+    def _note(self, omission: Omission, omissions: list[Omission]) -> None:
+        if omission not in omissions:
+            omissions.append(omission)
             self._notify(omission.message)
 
     def run(self) -> list[dict[str, Any]]:
@@ -165,7 +170,7 @@ class Creation:
         self._add_settings([*commits, *starts])
         self.problems += add_rules(self.backup, self._admin, self._note_unreadable)
         # Records that no longer wait are missing until their topic has been read.
-        self._settings.left_out |= {name: some for name, some in self.left_out.items() if some or name == CLUSTER}
+        self._settings.left_out |= {name: omissions for name, omissions in self.left_out.items() if omissions or name == CLUSTER}
         self._catalogue.save_settings(self._settings)
         self._catalogue.save(self.backup)
         for work in planned:
@@ -181,7 +186,7 @@ class Creation:
                 rows.append(_row(work.topic, new_records=work.topic.records - before))
         self._add_offsets(commits)
         self._settings.share_starts = [
-            (group, *place, one.offset) for group in starts for place, one in sorted(starts[group].items())
+            (group, *partition, start.offset) for group in starts for partition, start in sorted(starts[group].items())
         ]
         self._catalogue.save_settings(self._settings)
         if not self.problems:
@@ -194,19 +199,19 @@ class Creation:
     def _offsets(self) -> tuple[dict[str, dict[TopicPartition, Commit]], dict[str, dict[TopicPartition, Start]]]:
         """Fetch the committed offsets of all consumer groups, and the start offsets of all share groups."""
         listed = self._admin.groups.all().values()
-        commits = self._permitted(self._admin.groups.commits, [one.id for one in listed if one.type != SHARE])
-        return commits, self._permitted(self._admin.shares.starts, [one.id for one in listed if one.type == SHARE])
+        commits = self._permitted_offsets(self._admin.groups.commits, [group.id for group in listed if group.type != SHARE])
+        return commits, self._permitted_offsets(self._admin.shares.starts, [group.id for group in listed if group.type == SHARE])
 
-    def _permitted(
+    def _permitted_offsets(
         self, read: Callable[[list[str]], dict[str, dict[TopicPartition, T]]], groups: list[str]
     ) -> dict[str, dict[TopicPartition, T]]:
         """Fetch the offsets of these groups with `read`. A group that the user may not read is reported, and gets no offsets."""
-        found, errors = partly(lambda: read(groups))
+        offsets, errors = partly(lambda: read(groups))
         for group, error in errors.items():
             if not error.is_not_permitted:
                 raise error
             self._note_unreadable(f"the backup has no offsets of group {group!r}: {error}")
-        return {group: found.get(group, {}) for group in groups}
+        return {group: offsets.get(group, {}) for group in groups}
 
     def _note_hidden_topics(self) -> None:
         """Warn if the user may not describe all topics, because the backup may then lack some.
@@ -216,11 +221,13 @@ class Creation:
         if any(error.is_not_permitted for error in self._admin.metadata([f"backup-probe-{uuid.uuid4().hex}"]).errors.values()):
             self._note_unreadable("the user may not describe all topics: the backup has only those that it may describe")
 
-    def _work(self, name: str) -> Work:
+    def _plan_topic(self, name: str) -> Work:
         """Plan the backup of one topic: continue its copy, or begin a new one if compaction may have removed tombstones."""
-        now_ms, topic_id = round(1000 * time.time()), targets.topic_id(self._admin, name)
+        now_ms = round(1000 * time.time())
+        topic_id = targets.topic_id(self._admin, name)
         described = self._admin.configs.describe(Resource.topic(name))
-        values, settings = values_of(described), targets.own(described)
+        values = values_of(described)
+        settings = targets.own(described)
         old = self._catalogue.load_topic(name) if name in self.backup.topics else None
         if old is not None and old.id != topic_id:
             raise AdminError(
@@ -236,24 +243,25 @@ class Creation:
         replaces = old is not None and old.records > 0 and is_compacted and old.read_ms + time_ms < now_ms
         topic = old or TopicCopy(name, topic_id, read_ms=now_ms)
         if replaces:
-            self._wanted(topic)  # the new copy must continue the old one
+            self._missing_spans(topic)  # the new copy must continue the old one
             topic = generations.successor(topic)
-        topic.settings, topic.replicas = settings, self._replicas[name]
-        return Work(topic, self._wanted(topic), is_compacted, replaces, now_ms)
+        topic.settings = settings
+        topic.replicas = self._replicas[name]
+        return Work(topic, self._missing_spans(topic), is_compacted, replaces, now_ms)
 
-    def _wanted(self, topic: TopicCopy) -> dict[int, Span]:
+    def _missing_spans(self, topic: TopicCopy) -> dict[int, Span]:
         """Return the offsets of each partition that the backup still lacks, and report records that were deleted meanwhile."""
-        found = stable_spans(self._admin, topic.name, self._notify)
-        starts = next_offsets(self._admin, topic, found)
-        for number, now in found.items():
+        spans = stable_spans(self._admin, topic.name, self._notify)
+        starts = next_offsets(self._admin, topic, spans)
+        for number, span in spans.items():
             copied = topic.partitions.setdefault(number, PartitionCopy(since_ms=topic.read_ms))
-            if copied.files and copied.next < now.start:
+            if copied.files and copied.next < span.start:
                 self._notify(
-                    f"{topic.name}-{number}: the cluster deleted offsets {copied.next} to {now.start - 1} since the last run"
+                    f"{topic.name}-{number}: the cluster deleted offsets {copied.next} to {span.start - 1} since the last run"
                 )
-            is_next = copied.next >= now.start and copied.files
-            found[number] = Span(max(starts.get(number, 0), now.start), now.end, copied.epoch if is_next else None)
-        return found
+            is_contiguous = copied.next >= span.start and copied.files
+            spans[number] = Span(max(starts.get(number, 0), span.start), span.end, copied.epoch if is_contiguous else None)
+        return spans
 
     def _read_all(self, work: Work) -> None:
         """Copy the planned records of a topic, and repeat for a compacted topic until a pass is short.
@@ -265,7 +273,7 @@ class Creation:
             self._read(work)
             if not work.is_compacted or time.monotonic() - began_s < PASS_S:
                 return
-            work = replace(work, wanted=self._wanted(work.topic), replaces=False)
+            work = replace(work, wanted=self._missing_spans(work.topic), replaces=False)
 
     def _read(self, work: Work) -> None:
         """Copy the planned offsets of a topic into its files in one pass, and save the progress periodically."""
@@ -287,7 +295,8 @@ class Creation:
             copied = work.topic.partitions[number]
             if span.end > copied.next:
                 # Markers follow the last record. They may be of a later epoch, which a client does not see.
-                copied.next, copied.epoch = span.end, None
+                copied.next = span.end
+                copied.epoch = None
         work.topic.read_ms = work.began_ms
         self._keep_earlier(work)
         writer.save()
@@ -310,16 +319,17 @@ class Creation:
         self._settings.resources = read_settings(self._admin, self._brokers, groups, self._note_unreadable)
         self._settings.tenants = read_tenants(self._admin)
         self._settings.subscriptions = read_subscriptions(self._admin)
-        for node in map(str, self._down):
+        for node in map(str, self._down_brokers):
             self._note_unreadable(f"broker {node} is down: the backup has its settings only if an earlier run has read them")
             if node in earlier:
                 self._settings.resources["broker"][node] = earlier[node]
 
     def _add_offsets(self, commits: Mapping[str, Mapping[TopicPartition, Commit]]) -> None:
         """Replace the backup's group offsets, and their metadata, with these commits."""
-        self.backup.groups, self._settings.offsets = {}, []
-        for group, found in commits.items():
-            for (topic, number), (offset, metadata) in sorted(found.items()):
+        self.backup.groups = {}
+        self._settings.offsets = []
+        for group, group_commits in commits.items():
+            for (topic, number), (offset, metadata) in sorted(group_commits.items()):
                 self.backup.groups.setdefault(group, {}).setdefault(topic, {})[number] = offset
                 if metadata:
                     self._settings.offsets.append((group, topic, number, offset, metadata))

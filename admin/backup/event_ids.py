@@ -22,15 +22,17 @@ def unique_end(blocks: Iterable[Block], *, ids_max: int, since_ms: int) -> tuple
     1), because b is lost. The suffix has at most `ids_max` ids.
     """
     start = 0
-    last = OrderedDict[tuple[bytes, bytes], tuple[int, int]]()  # the newest scopes and ids: index and time of their last record
+    last_seen = OrderedDict[
+        tuple[bytes, bytes], tuple[int, int]
+    ]()  # the newest scopes and ids: index and time of their last record
     rows = (row for block in blocks for row in zip(block.headers, block.times_ms, strict=True))
     for index, (headers, time_ms) in enumerate(rows):
         scope = dict(headers or ()).get(EVENT_SCOPE) or b""
         for event_id in {value for name, value in headers or () if name == EVENT_ID and value}:
             for original in ((scope, event_id), (b"", event_id)):
-                if original in last:
-                    start = max(start, last.pop(original)[0] + 1)
-            last[scope, event_id] = index, time_ms
-            if len(last) > ids_max:  # the origin had no room for it either
-                start = max(start, last.popitem(last=False)[1][0] + 1)
-    return start, sum(index < start and time_ms >= since_ms for index, time_ms in last.values())
+                if original in last_seen:
+                    start = max(start, last_seen.pop(original)[0] + 1)
+            last_seen[scope, event_id] = index, time_ms
+            if len(last_seen) > ids_max:  # the origin had no room for it either
+                start = max(start, last_seen.popitem(last=False)[1][0] + 1)
+    return start, sum(index < start and time_ms >= since_ms for index, time_ms in last_seen.values())

@@ -28,7 +28,8 @@ class TopicWriter:
     """Appends blocks to the data files of one topic. They are part of the backup only after `save`. Raises DiskError."""
 
     def __init__(self, catalogue: Catalogue, topic: TopicCopy) -> None:
-        self._catalogue, self.topic = catalogue, topic
+        self._catalogue = catalogue
+        self.topic = topic
         self._folder = catalogue.folder(topic.name)
         self._unsynced: set[Path] = set()
         self._held: dict[ObjectPath, bytearray] = {}
@@ -43,7 +44,7 @@ class TopicWriter:
         No file spans the end of an earlier copy.
         """
         partition = self.topic.partitions[block.partition]
-        for end in (one.next for one in partition.earlier):
+        for end in (copy.next for copy in partition.earlier):
             if partition.next <= end <= block.offsets[-1]:
                 if index := bisect.bisect_left(block.offsets, end):
                     self._append(block.part(0, index))
@@ -78,7 +79,7 @@ class TopicWriter:
         self._current[block.partition] = file
         self.topic.largest = max(self.topic.largest, block.largest)
         if self._held_bytes >= HELD_BYTES:
-            self._put_held()
+            self._upload_buffers()
 
     def save(self) -> None:
         """Make all appended blocks durable, and then save the topic's document, which makes them part of the backup."""
@@ -87,14 +88,16 @@ class TopicWriter:
                 sync(path)
         self._unsynced.clear()
         if self._held:
-            self._put_held()
+            self._upload_buffers()
         self._catalogue.save_topic(self.topic)
 
-    def _put_held(self) -> None:
+    def _upload_buffers(self) -> None:
         """Upload the buffered files to the object store. Later blocks go to new files."""
         for path, data in self._held.items():
             path.write_bytes(bytes(data))
-        self._held, self._held_bytes, self._current = {}, 0, {}
+        self._held = {}
+        self._held_bytes = 0
+        self._current = {}
 
 
 def records(folder: Place, number: int, partition: PartitionCopy, start: int, end: int) -> Iterator[Block]:
@@ -117,7 +120,7 @@ def records(folder: Place, number: int, partition: PartitionCopy, start: int, en
 
 def count_below(folder: Place, partition: PartitionCopy, offset: int) -> int:
     """Count the records whose offset is below `offset`. The result is the equivalent offset in a restored partition."""
-    return _count(folder, partition, lambda one: one.last >= offset, lambda block: bisect.bisect_left(block.offsets, offset))
+    return _count(folder, partition, lambda part: part.last >= offset, lambda block: bisect.bisect_left(block.offsets, offset))
 
 
 def count_before(folder: Place, partition: PartitionCopy, until_ms: int) -> int:
@@ -126,11 +129,14 @@ def count_before(folder: Place, partition: PartitionCopy, until_ms: int) -> int:
     def first(block: Block) -> int:
         return next(index for index, time_ms in enumerate(block.times_ms) if time_ms >= until_ms)
 
-    return _count(folder, partition, lambda one: one.newest_ms >= until_ms, first)
+    return _count(folder, partition, lambda part: part.newest_ms >= until_ms, first)
 
 
 def _count(
-    folder: Place, partition: PartitionCopy, has_it: Callable[[DataFile | Summary], bool], index_in: Callable[[Block], int]
+    folder: Place,
+    partition: PartitionCopy,
+    contains_match: Callable[[DataFile | Summary], bool],
+    index_in: Callable[[Block], int],
 ) -> int:
     """Count the records before the first match.
 
@@ -138,13 +144,13 @@ def _count(
     """
     count = 0
     for file in partition.files:
-        if not has_it(file):
+        if not contains_match(file):
             count += file.records
             continue
-        for one in summaries(folder / file.name, file.size):
-            if has_it(one):
-                return count + index_in(read_block(folder / file.name, 0, one))
-            count += one.count
+        for summary in summaries(folder / file.name, file.size):
+            if contains_match(summary):
+                return count + index_in(read_block(folder / file.name, 0, summary))
+            count += summary.count
     return count
 
 
@@ -153,15 +159,15 @@ def problems(folder: Place, partition: PartitionCopy, number: int) -> Iterator[s
     previous = -1
     for file in partition.files:
         try:
-            found = 0
+            count = 0
             for block in blocks(folder / file.name, number, file.size):
                 if block.offsets[0] <= previous:
                     yield f"{folder / file.name}: offset {block.offsets[0]} follows {previous}"
                 previous = block.offsets[-1]
-                found += len(block)
-            if (found, previous) != (file.records, file.last):
+                count += len(block)
+            if (count, previous) != (file.records, file.last):
                 yield (
-                    f"{folder / file.name} has {counted(found, 'record')} up to offset {previous} instead of {file.records} "
+                    f"{folder / file.name} has {counted(count, 'record')} up to offset {previous} instead of {file.records} "
                     f"to {file.last}"
                 )
         except DamagedFile as error:

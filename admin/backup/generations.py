@@ -17,7 +17,8 @@ from .catalogue import PartitionCopy, TopicCopy
 def successor(old: TopicCopy) -> TopicCopy:
     """Return a new, empty copy of a topic that keeps `old` as an earlier copy. Call `complete` after its records are written."""
     partitions = {
-        number: PartitionCopy(earlier=[*one.earlier, replace(one, earlier=[])]) for number, one in old.partitions.items()
+        number: PartitionCopy(earlier=[*partition.earlier, replace(partition, earlier=[])])
+        for number, partition in old.partitions.items()
     }
     return replace(old, partitions=partitions)
 
@@ -27,21 +28,25 @@ def complete(topic: TopicCopy, now_ms: int) -> None:
 
     The previous copy of a partition is dropped if the new one has all its records.
     """
-    for one in topic.partitions.values():
-        one.since_ms = now_ms
-        if one.earlier and one.earlier[-1].records == sum(file.records for file in one.files if file.last < one.earlier[-1].next):
-            one.since_ms = one.earlier.pop().since_ms
+    for partition in topic.partitions.values():
+        partition.since_ms = now_ms
+        if partition.earlier and partition.earlier[-1].records == sum(
+            file.records for file in partition.files if file.last < partition.earlier[-1].next
+        ):
+            partition.since_ms = partition.earlier.pop().since_ms
 
 
 def expire(topic: TopicCopy, oldest_ms: int) -> None:
     """Drop the earlier copies that are needed only to restore to times before `oldest_ms`."""
-    for one in topic.partitions.values():
-        one.earlier = _from(one, oldest_ms)[:-1]
+    for partition in topic.partitions.values():
+        partition.earlier = _copies_from(partition, oldest_ms)[:-1]
 
 
 def as_of(topic: TopicCopy, time_ms: int) -> TopicCopy:
     """Return the topic with the files that a restore to `time_ms` needs. If no copy is that old, the oldest is used."""
-    return replace(topic, partitions={number: _joined(*_from(one, time_ms)) for number, one in topic.partitions.items()})
+    return replace(
+        topic, partitions={number: _joined(*_copies_from(partition, time_ms)) for number, partition in topic.partitions.items()}
+    )
 
 
 def has_gaps(folder: Place, partition: PartitionCopy, count: int) -> bool:
@@ -50,14 +55,14 @@ def has_gaps(folder: Place, partition: PartitionCopy, count: int) -> bool:
     return files.count_below(folder, partition, end) < end
 
 
-def _from(partition: PartitionCopy, time_ms: int) -> list[PartitionCopy]:
+def _copies_from(partition: PartitionCopy, time_ms: int) -> list[PartitionCopy]:
     """Return the copy of a partition that serves `time_ms` (or else the oldest copy), followed by all later copies."""
     copies = [*partition.earlier, partition]
-    return copies[max((index for index, one in enumerate(copies) if one.since_ms <= time_ms), default=0) :]
+    return copies[max((index for index, copy in enumerate(copies) if copy.since_ms <= time_ms), default=0) :]
 
 
 def _joined(first: PartitionCopy, *later: PartitionCopy) -> PartitionCopy:
     """Extend the first copy with those files of later copies that lie beyond its end."""
-    for one in later:
-        first = replace(first, next=one.next, files=[*first.files, *(file for file in one.files if file.first >= first.next)])
+    for copy in later:
+        first = replace(first, next=copy.next, files=[*first.files, *(file for file in copy.files if file.first >= first.next)])
     return first

@@ -44,10 +44,10 @@ class Choice:
         """Map the name of each selected topic in the backup to its name after the restore. Raises AdminError."""
         if missing := sorted(set(self.renamed) - set(topics)):
             raise AdminError(f"--rename {missing[0]}=...: the backup has no such topic")
-        found = {name: self.renamed.get(name, self.prefix + name) for name in chosen(topics, self.patterns)}
-        if len(set(found.values())) < len(found):
+        new_names = {name: self.renamed.get(name, self.prefix + name) for name in chosen(topics, self.patterns)}
+        if len(set(new_names.values())) < len(new_names):
             raise AdminError("two topics would get the same name")
-        return found
+        return new_names
 
 
 @dataclass(slots=True)
@@ -97,7 +97,7 @@ class Job:
 
     def unfinished(self) -> list[Target]:
         """Return the topics whose records are restored, but whose group offsets may still be missing."""
-        return [one for one in self.targets if self.states[one.topic.name]["stage"] == RECORDS]
+        return [target for target in self.targets if self.states[target.topic.name]["stage"] == RECORDS]
 
     def translated(self, target: Target, number: int, offset: int) -> int:
         """Translate an offset of the original partition into the offset at which a reader continues in the restored one."""

@@ -97,7 +97,7 @@ class ObjectPath:
         return self.shared.call(lambda store: store.get(self.key))
 
     def open(self, _mode: str) -> BinaryIO:
-        return io.BufferedReader(_Ranges(self.shared, self.key), READ_BYTES)
+        return io.BufferedReader(_RangeReader(self.shared, self.key), READ_BYTES)
 
     def write_bytes(self, data: bytes) -> None:
         self.shared.change(lambda store: store.put_verified(self.key, data))
@@ -107,14 +107,16 @@ class ObjectPath:
 
     def names(self) -> list[str]:
         """List the names of the objects under this path, relative to it."""
-        return [one.key.removeprefix(f"{self.key}/") for one in self.shared.call(lambda store: store.list(self.key))]
+        return [entry.key.removeprefix(f"{self.key}/") for entry in self.shared.call(lambda store: store.list(self.key))]
 
 
-class _Ranges(io.RawIOBase):
+class _RangeReader(io.RawIOBase):
     """A seekable, read-only file that reads an object with range requests."""
 
     def __init__(self, shared: _Shared, key: str) -> None:
-        self._shared, self._key, self._position = shared, key, 0
+        self._shared = shared
+        self._key = key
+        self._position = 0
         self._size = shared.call(lambda store: store.size(key))
 
     def readable(self) -> bool:
@@ -156,11 +158,15 @@ def leased(root: ObjectPath) -> Iterator[None]:
     An existing lock is taken over if it is not renewed for ABANDONED_S; otherwise AdminError is raised. Some stores have no
     conditional put, so each write checks the lock again.
     """
-    store, owner, done = root.shared.store, uuid.uuid4().hex.encode(), threading.Event()
-    holder, deadline = root.shared.call(_holder), time.monotonic() + ABANDONED_S
+    store = root.shared.store
+    owner = uuid.uuid4().hex.encode()
+    done = threading.Event()
+    holder = root.shared.call(_holder)
+    deadline = time.monotonic() + ABANDONED_S
     while holder and time.monotonic() < deadline:
         time.sleep(RENEW_S / 3)
-        before, holder = holder, root.shared.call(_holder)
+        before = holder
+        holder = root.shared.call(_holder)
         if holder not in (before, b""):
             raise AdminError(f"another command uses {root}")
     try:

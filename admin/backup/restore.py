@@ -50,13 +50,17 @@ class Restoration:
 
         Hold `locked(catalogue.root)` from here to the end of `run`. Raises AdminError.
         """
-        self._admin, self._catalogue, self._choice, self._observer = admin, catalogue, choice, observer
+        self._admin = admin
+        self._catalogue = catalogue
+        self._choice = choice
+        self._observer = observer
         self._cluster = admin.metadata()
         self.backup = catalogue.load()
         self._document = catalogue.root / "restores" / f"{self._cluster.cluster_id}.json"
         self._states: dict[str, dict[str, Any]] = read_document(self._document) if self._document.exists() else {}
         settings = catalogue.load_settings()
-        self._has_settings, self._settings = settings is not None, settings or Settings()
+        self._has_settings = settings is not None
+        self._settings = settings or Settings()
         for group, topic, number, offset in self._settings.share_starts:
             self.backup.groups.setdefault(group, {}).setdefault(topic, {})[number] = offset
         self._changes: list[Change] = []
@@ -75,16 +79,17 @@ class Restoration:
         names = self._choice.names(self.backup.topics)
         groups = [group for group, topics in sorted(self.backup.groups.items()) if not names.keys().isdisjoint(topics)]
         self._plan_settings(list(names.values()), groups)
-        planned = [self._target(old, new) for old, new in names.items()]
+        planned = [self._plan_topic(old, new) for old, new in names.items()]
         if self._choice.groups:
             self._note_active_groups(planned, groups)
             self._subscriptions, notes = plan_subscriptions(self._admin, self._settings.subscriptions, names)
             self.notes += notes
         if (self.backup.acls or self.backup.quotas) and not self._choice.rules:
-            acls, quotas = counted(len(self.backup.acls), "ACL"), counted(len(self.backup.quotas), "quota")
+            acls = counted(len(self.backup.acls), "ACL")
+            quotas = counted(len(self.backup.quotas), "quota")
             self.notes.append(f"not restored without --rules: {acls}, {quotas}")
         self.left_out[CLUSTER] = [*(Omission("note", note) for note in self.notes), *self._lacking()]
-        self.notes = [one.message for some in self.left_out.values() for one in some]
+        self.notes = [omission.message for omissions in self.left_out.values() for omission in omissions]
         return planned
 
     def _lacking(self) -> list[Omission]:
@@ -92,13 +97,21 @@ class Restoration:
 
         Users are taken from their names, which older backups also have. Only a subscription that this run creates needs a secret.
         """
-        known = {USERS: list(self.backup.users), SUBSCRIPTION_SECRETS: list(self._subscriptions)}
-        known[SUBSCRIPTION_HEADERS] = [name for name, one in self._subscriptions.items() if AUTHORIZATION_REQUIRED in one]
-        stored = [
-            one for one in self._settings.left_out.get(CLUSTER, ()) if all(one.kind != state_kind.name for state_kind in known)
+        names_by_kind = {USERS: list(self.backup.users), SUBSCRIPTION_SECRETS: list(self._subscriptions)}
+        names_by_kind[SUBSCRIPTION_HEADERS] = [
+            name for name, settings in self._subscriptions.items() if AUTHORIZATION_REQUIRED in settings
         ]
-        named = [one for state_kind, names in known.items() for one in omitted(CopyMethod.FILES, state_kind, names, len(names))]
-        return [*stored, *(replace(one, message=f"left out: {one.message}") for one in named)]
+        stored = [
+            omission
+            for omission in self._settings.left_out.get(CLUSTER, ())
+            if all(omission.kind != state_kind.name for state_kind in names_by_kind)
+        ]
+        named = [
+            omission
+            for state_kind, names in names_by_kind.items()
+            for omission in omitted(CopyMethod.FILES, state_kind, names, len(names))
+        ]
+        return [*stored, *(replace(omission, message=f"left out: {omission.message}") for omission in named)]
 
     def _plan_settings(self, topics: Sequence[str], groups: Sequence[str]) -> None:
         """Decide which settings of brokers, client metrics and groups are restored, and add a note for the others."""
@@ -124,8 +137,11 @@ class Restoration:
     def _note_active_groups(self, planned: Sequence[Target], groups: Sequence[str]) -> None:
         """Add a note for each group whose offsets cannot be restored now, for example because it has members."""
         for group in groups:
-            some = [target for target in planned if target.source.name in self.backup.groups[group]]
-            if any(one.state is None or (one.state["stage"] != DONE and group in one.state["groups"]) for one in some):
+            group_targets = [target for target in planned if target.source.name in self.backup.groups[group]]
+            if any(
+                target.state is None or (target.state["stage"] != DONE and group in target.state["groups"])
+                for target in group_targets
+            ):
                 try:
                     self._admin.groups.require_idle(group)
                 except AdminError as error:
@@ -135,16 +151,18 @@ class Restoration:
                         ) from error
                     self.notes.append(f"the offsets of a group cannot be restored now: {error}")
 
-    def _begun(self, name: str) -> dict[str, Any] | None:
+    def _saved_progress(self, name: str) -> dict[str, Any] | None:
         """Return the saved progress of a topic that an earlier run began to restore, or None if that topic no longer exists."""
         state = self._states.get(name)
         if state is None or name not in self._cluster.topics:
             return None
         return state if state["id"] == targets.topic_id(self._admin, name) else None
 
-    def _target(self, old: str, new: str) -> Target:
+    def _plan_topic(self, old: str, new: str) -> Target:
         """Plan the restore of the backup's topic `old` under the name `new`. Raises AdminError."""
-        source, folder, begun = self._catalogue.load_topic(old), self._catalogue.folder(old), self._begun(new)
+        source = self._catalogue.load_topic(old)
+        folder = self._catalogue.folder(old)
+        begun = self._saved_progress(new)
         until, until_ms = self._choice.until or (None, None)
         if begun is not None:
             if (begun["source"], begun["until"]) != (old, until):
@@ -152,8 +170,8 @@ class Restoration:
             until_ms = begun["until_ms"]  # an age counts from the first run
         source = source if until_ms is None else generations.as_of(source, until_ms)
         counts = {
-            number: one.records if until_ms is None else files.count_before(folder, one, until_ms)
-            for number, one in sorted(source.partitions.items())
+            number: partition.records if until_ms is None else files.count_before(folder, partition, until_ms)
+            for number, partition in sorted(source.partitions.items())
         }
         topic = targets.plan_topic(
             self._admin,
@@ -163,12 +181,12 @@ class Restoration:
             settings={**targets.without_growth(source.settings), **self._choice.settings},
             largest=source.largest,
         )
-        found = self._cluster.topics.get(new)
-        target = Target(source, topic, counts, until_ms, begun, exists=found is not None)
+        existing = self._cluster.topics.get(new)
+        target = Target(source, topic, counts, until_ms, begun, exists=existing is not None)
         if begun is not None:
             _check_continues(target, begun)
-        elif found is not None:
-            self._check_is_empty(target, len(found.partitions))
+        elif existing is not None:
+            self._check_is_empty(target, len(existing.partitions))
         self.left_out[old] = [*self._lacking_records(target), *self._lacking_values(target)]
         if begun is None or begun["stage"] == COPYING:
             target.topic = self._as_it_exists(target) if target.exists else self._with_inherited(target)
@@ -182,20 +200,27 @@ class Restoration:
 
         The backup knows at most how many records waited during its last run.
         """
-        name, stored = target.source.name, self._settings.left_out.get(target.source.name)
+        name = target.source.name
+        stored = self._settings.left_out.get(target.source.name)
         if not stored and target.source.settings.get(DELAY_ENABLE) == "true" and (stored is None or target.until_ms is not None):
             return [Omission(WAITING_RECORDS.name, f"{name}: if delayed records waited at that time, they are not restored")]
         return stored or []
 
     def _lacking_values(self, target: Target) -> list[Omission]:
         """Return a warning if a compacted topic is restored to an earlier time whose values compaction may have removed."""
-        source, folder, kind = target.source, self._catalogue.folder(target.source.name), "compacted values"
+        source = target.source
+        folder = self._catalogue.folder(target.source.name)
+        kind = "compacted values"
         if target.until_ms is None or target.until_ms >= source.read_ms or not self._was_compacted(source):
             return []
-        gapped = [one for number, one in source.partitions.items() if generations.has_gaps(folder, one, target.counts[number])]
+        gapped = [
+            partition
+            for number, partition in source.partitions.items()
+            if generations.has_gaps(folder, partition, target.counts[number])
+        ]
         if not gapped:
             return []
-        if target.until_ms < (since_ms := max(one.since_ms for one in gapped)):
+        if target.until_ms < (since_ms := max(partition.since_ms for partition in gapped)):
             reach = f"the backup reaches back only to {utc_text(since_ms + 999)}"
             return [Omission(kind, f"{source.name}: keys may be missing, because it is compacted and {reach}", is_loss=True)]
         return [Omission(kind, f"{source.name}: changes that compaction removed between two runs are not in the backup")]
@@ -241,48 +266,59 @@ class Restoration:
 
         After an interrupted run the topic has temporary settings, so the final ones come from the saved progress.
         """
-        name, state = target.topic.name, self._states.get(target.topic.name)
+        name = target.topic.name
+        state = self._states.get(target.topic.name)
         described = self._admin.configs.describe(Resource.topic(name))
         settings = targets.own(described)
-        effective = {key: one.value for key, one in described.items() if key not in settings and one.value is not None}
+        effective = {
+            key: setting.value for key, setting in described.items() if key not in settings and setting.value is not None
+        }
         if state is not None and (target.state is not None or state["id"] == UNKNOWN_ID):
             return replace(
                 target.topic, settings=dict(state["settings"]), effective=self._defaults(effective | state.get("defaults", {}))
             )
         topic = replace(target.topic, settings=settings, effective=self._defaults(effective), notes=[])
-        values, origin = {**topic.effective, **settings}, {**self._inherited(target.source), **target.topic.settings}
-        if others := [f"{key}={value}" for key, value in origin.items() if values.get(key) != value]:
-            topic.notes.append(f"it exists and keeps its own settings, instead of {', '.join(others)}")
+        values = {**topic.effective, **settings}
+        origin = {**self._inherited(target.source), **target.topic.settings}
+        if differences := [f"{key}={value}" for key, value in origin.items() if values.get(key) != value]:
+            topic.notes.append(f"it exists and keeps its own settings, instead of {', '.join(differences)}")
         return topic
 
     def _keep_records(self, target: Target) -> None:
         """Lift each limit that would delete restored records. Raises AdminError if the user has asked for that limit."""
-        source, topic = target.source, target.topic
+        source = target.source
+        topic = target.topic
         values = {**retention.KAFKAS_DEFAULTS, **topic.effective, **topic.settings}
-        folder, now_ms = self._catalogue.folder(source.name), round(1000 * time.time())
-        found = retention.losses(folder, source, target.counts, values, was_compacted=self._was_compacted(source), now_ms=now_ms)
+        folder = self._catalogue.folder(source.name)
+        now_ms = round(1000 * time.time())
+        losses = retention.losses(folder, source, target.counts, values, was_compacted=self._was_compacted(source), now_ms=now_ms)
         if self._choice.allow_deletion:
-            topic.notes.extend(f"the cluster will delete records: {loss}" for loss in found.values())
+            topic.notes.extend(f"the cluster will delete records: {loss}" for loss in losses.values())
             return
         keeping = retention.KEEPING
-        if retention.AGE in found and (limit := topic.age_limit) is not None:
+        if retention.AGE in losses and (limit := topic.age_limit) is not None:
             if retention.older(folder, source, target.counts, now_ms - limit.ms):
                 raise limit.refusal(topic.name, "accept the loss with --allow-deletion")
             keeping = keeping | {retention.AGE: str(limit.ms)}
-        settings, notes = retention.prevent(topic.name, found, {} if target.exists else self._choice.settings, keeping)
+        settings, notes = retention.prevent(topic.name, losses, {} if target.exists else self._choice.settings, keeping)
         topic.settings.update(settings)
         topic.notes.extend(notes)
 
     def _plan_event_ids(self, target: Target) -> None:
         """Find in each partition the record from which deduplication can be turned on without dropping restored records."""
-        source, values = target.source, {**target.topic.effective, **target.topic.settings}
-        if not (window_ms := int(target.topic.settings.get(WINDOW, 0))):
+        source = target.source
+        values = {**target.topic.effective, **target.topic.settings}
+        window_ms = int(target.topic.settings.get(WINDOW, 0))
+        if not window_ms:
             return
-        target.heads, forgotten = {}, 0
+        target.heads = {}
+        forgotten = 0
         for number, count in target.counts.items():
             blocks = files.records(self._catalogue.folder(source.name), number, source.partitions[number], 0, count)
-            target.heads[number], some = unique_end(blocks, ids_max=int(values[IDS_MAX]), since_ms=source.read_ms - window_ms)
-            forgotten += some
+            target.heads[number], forgotten_in_partition = unique_end(
+                blocks, ids_max=int(values[IDS_MAX]), since_ms=source.read_ms - window_ms
+            )
+            forgotten += forgotten_in_partition
         if forgotten:
             target.topic.notes.append(
                 f"deduplication will not know {forgotten} event ids of its window: they precede an id that the topic has twice"
@@ -292,8 +328,8 @@ class Restoration:
         """Raise AdminError if the existing topic has records, or another number of partitions than the backup."""
         name = target.topic.name
         if partitions != len(target.counts):
-            found = f"{counted(partitions, 'partition')} instead of {len(target.counts)}"
-            raise AdminError(f"topic {name!r} exists with {found}. {self._advice(target)}")
+            mismatch = f"{counted(partitions, 'partition')} instead of {len(target.counts)}"
+            raise AdminError(f"topic {name!r} exists with {mismatch}. {self._advice(target)}")
         if any(targets.ends(self._admin, name, partitions).values()):
             raise AdminError(f"topic {name!r} exists and is not empty. {self._advice(target)}")
 
@@ -302,11 +338,12 @@ class Restoration:
 
         Deletion is suggested only for one that has replaced the original.
         """
-        name, advice = target.topic.name, []
+        name = target.topic.name
+        advice = []
         if not self._choice.patterns and len(self.backup.topics) > 1:
             advice.append("To restore only some topics of the backup, name them with --topic")
-        is_same_place = name == target.source.name and self.backup.cluster_id == self._cluster.cluster_id
-        if is_same_place and targets.topic_id(self._admin, name) != target.source.id:
+        is_original_name = name == target.source.name and self.backup.cluster_id == self._cluster.cluster_id
+        if is_original_name and targets.topic_id(self._admin, name) != target.source.id:
             advice.append(
                 "The topic was created again after the backup, perhaps by a running producer. To replace it, stop its clients, "
                 "save its records with `quorumlog copy`, delete it, and restore again"

@@ -31,21 +31,25 @@ def losses(
 
     Raises DamagedFile.
     """
-    found = {}
+    loss_by_setting = {}
     if "compact" in values[POLICY] and not was_compacted and any(counts.values()):
-        found[POLICY] = f"{POLICY}={values[POLICY]} would keep only the last record of each key"
-    if "delete" not in values[POLICY] and POLICY not in found:
-        return found
-    if (limit_ms := int(values[AGE])) >= 0 and (old := older(folder, source, counts, now_ms - limit_ms)):
-        found[AGE] = f"{counted(old, 'record is', 'records are')} older than {AGE}={limit_ms}"
-    if (limit := int(values[BYTES])) >= 0 and any(_exceeds(folder, source, *one, limit) for one in counts.items()):
-        found[BYTES] = f"a partition may be larger than {BYTES}={limit}"
-    return found
+        loss_by_setting[POLICY] = f"{POLICY}={values[POLICY]} would keep only the last record of each key"
+    if "delete" not in values[POLICY] and POLICY not in loss_by_setting:
+        return loss_by_setting
+    limit_ms = int(values[AGE])
+    if limit_ms >= 0 and (old := older(folder, source, counts, now_ms - limit_ms)):
+        loss_by_setting[AGE] = f"{counted(old, 'record is', 'records are')} older than {AGE}={limit_ms}"
+    limit = int(values[BYTES])
+    if limit >= 0 and any(_exceeds(folder, source, *number_and_count, limit) for number_and_count in counts.items()):
+        loss_by_setting[BYTES] = f"a partition may be larger than {BYTES}={limit}"
+    return loss_by_setting
 
 
 def older(folder: Place, source: TopicCopy, counts: Mapping[int, int], time_ms: int) -> int:
     """Count the restored records that precede, in their partition, the first record with a timestamp of at least `time_ms`."""
-    return sum(min(counts[number], files.count_before(folder, one, time_ms)) for number, one in source.partitions.items())
+    return sum(
+        min(counts[number], files.count_before(folder, partition, time_ms)) for number, partition in source.partitions.items()
+    )
 
 
 def _exceeds(folder: Place, source: TopicCopy, number: int, count: int, limit: int) -> bool:
@@ -55,8 +59,10 @@ def _exceeds(folder: Place, source: TopicCopy, number: int, count: int, limit: i
     """
     size = 0
     for block in files.records(folder, number, source.partitions[number], 0, count):
-        size += RECORD_BYTES * len(block) + sum(len(one or b"") for column in (block.keys, block.values) for one in column)
-        size += sum(HEADER_BYTES + len(name) + len(value or b"") for some in block.headers for name, value in some or ())
+        size += RECORD_BYTES * len(block) + sum(
+            len(content or b"") for column in (block.keys, block.values) for content in column
+        )
+        size += sum(HEADER_BYTES + len(name) + len(value or b"") for headers in block.headers for name, value in headers or ())
         if size > limit:
             return True
     return False

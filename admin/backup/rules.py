@@ -55,24 +55,24 @@ REQUESTS: dict[str, Callable[[Admin], Any]] = {"acls": _acls, "quotas": _quotas,
 
 def restore_acls(backup: Backup, admin: Admin) -> None:
     """Create the ACLs of a backup in the cluster. Equal ACLs that exist already are kept. Raises AdminError."""
-    admin.acls.create(_acl(one) for one in backup.acls)
+    admin.acls.create(_acl(fields) for fields in backup.acls)
 
 
 def restore_quotas(backup: Backup, admin: Admin) -> None:
     """Set the quotas of a backup in the cluster. Raises AdminError."""
-    for one in backup.quotas:
-        admin.quotas.alter(one["entity"], {one["key"]: one["value"]})
+    for quota in backup.quotas:
+        admin.quotas.alter(quota["entity"], {quota["key"]: quota["value"]})
 
 
-def _acl(one: dict[str, str]) -> Acl:
+def _acl(fields: dict[str, str]) -> Acl:
     return Acl(
-        ResourceType[one["resource_type"]],
-        PatternType[one["pattern_type"]],
-        one["resource_name"],
-        one["principal"],
-        one["host"],
-        Operation[one["operation"]],
-        Permission[one["permission"]],
+        ResourceType[fields["resource_type"]],
+        PatternType[fields["pattern_type"]],
+        fields["resource_name"],
+        fields["principal"],
+        fields["host"],
+        Operation[fields["operation"]],
+        Permission[fields["permission"]],
     )
 
 

@@ -49,22 +49,22 @@ def read_settings(
     listed = if_offered(lambda: admin.configs.resources(Kind.GROUP, Kind.CLIENT_METRICS)) or []
     names = {
         "broker": [EVERY, *map(str, sorted(brokers))],
-        "client metrics": [one.name for one in listed if one.kind is Kind.CLIENT_METRICS],
+        "client metrics": [resource.name for resource in listed if resource.kind is Kind.CLIENT_METRICS],
     }
-    names["group"] = sorted({*groups, *(one.name for one in listed if one.kind is Kind.GROUP)})
-    found: dict[str, dict[str, Values]] = {}
+    names["group"] = sorted({*groups, *(resource.name for resource in listed if resource.kind is Kind.GROUP)})
+    settings: dict[str, dict[str, Values]] = {}
     for kind in KINDS:
-        found[kind], refused = _described(admin, kind, names[kind])
+        settings[kind], refused = _described(admin, kind, names[kind])
         if refused:
             name, reason = next(iter(refused.items()))
             others = f" and {counted(len(refused) - 1, 'other')}" if len(refused) > 1 else ""
             notify(f"the backup has no settings of {_title(kind, name)}{others}: {reason}")
-    return found
+    return settings
 
 
 def _described(admin: Admin, kind: str, names: Sequence[str]) -> tuple[dict[str, Values], dict[str, str]]:
     """Return the explicitly set values of each resource, and the error message for each that the cluster refuses to describe."""
-    found: dict[str, Values] = {}
+    values: dict[str, Values] = {}
     refused: dict[str, str] = {}
     for start in range(0, len(names), GROUPS_AT_ONCE):
         resources = [Resource(KINDS[kind], name) for name in names[start : start + GROUPS_AT_ONCE]]
@@ -75,9 +75,9 @@ def _described(admin: Admin, kind: str, names: Sequence[str]) -> tuple[dict[str,
             refused[resource.name] = str(error)
         for resource, settings in results.items():
             source = "all brokers" if resource == ALL_BROKERS else kind
-            if own := [one for one in settings.values() if one.source == source and one.name not in STATES]:
-                found[resource.name] = {one.name: None if one.is_sensitive else one.value for one in own}
-    return found, refused
+            if own := [setting for setting in settings.values() if setting.source == source and setting.name not in STATES]:
+                values[resource.name] = {setting.name: None if setting.is_sensitive else setting.value for setting in own}
+    return values, refused
 
 
 def plan_settings(
@@ -90,28 +90,30 @@ def plan_settings(
     topics: Collection[str] = (),
 ) -> tuple[list[Change], list[str]]:
     """Return the changes of settings that the cluster would accept, and a note for each that is skipped or replaces a value."""
-    changes, notes = [], []
+    changes = []
+    notes = []
     for kind, resources in wanted.items():
         absent = [name for name in resources if (node := _node_of(kind, name)) is not None and node not in brokers]
         present, _ = _described(admin, kind, [name for name in resources if name not in absent])
         for name, values in resources.items():
             for key, value in values.items():
-                change, held = Change(kind, name, key, value or ""), present.get(name, {}).get(key)
+                change = Change(kind, name, key, value or "")
+                current = present.get(name, {}).get(key)
                 if value is None:
                     notes.append(f"not restored: {key} of {_title(kind, name)}, because Kafka's protocol hides its value")
-                elif value == held:
+                elif value == current:
                     continue
                 elif name in absent:
                     notes.append(f"not restored: {change}, because the cluster has no such broker")
-                elif held is not None and not may_replace:
-                    notes.append(f"not restored without --rules: {change}, which has the value {held}")
+                elif current is not None and not may_replace:
+                    notes.append(f"not restored without --rules: {change}, which has the value {current}")
                 elif key == DEAD_LETTER_TOPIC and value in topics:  # the cluster would accept it only once that is restored
                     changes.append(change)
                 elif reason := _harm(change, brokers, other_topics) or _alter(admin, change, validate_only=True):
                     notes.append(f"not restored: {change}: {reason}")
                 else:
                     changes.append(change)
-                    notes += [] if held is None else [f"{change} replaces the value {held}"]
+                    notes += [] if current is None else [f"{change} replaces the value {current}"]
     return changes, notes
 
 

@@ -30,7 +30,7 @@ def run_steps(job: Job) -> None:
 
     ACLs come last, because they can take a permission from the user who restores them.
     """
-    for state_kind in sorted(state_kinds(CopyMethod.FILES, Outcome.CARRIED), key=lambda one: one is ACLS):
+    for state_kind in sorted(state_kinds(CopyMethod.FILES, Outcome.CARRIED), key=lambda kind: kind is ACLS):
         if (job.choice.rules or state_kind not in RULES) and (job.choice.groups or state_kind not in OF_GROUPS):
             STEPS[state_kind](job)
     for target in job.unfinished():
@@ -53,7 +53,9 @@ def _topics(job: Job) -> None:
 
 def _settings(job: Job, *, of_groups: bool) -> None:
     """Apply the planned settings of groups, or else all other settings that do not affect retention."""
-    apply_settings(job.admin, [one for one in job.changes if (one.kind == "group") == of_groups and not one.affects_retention])
+    apply_settings(
+        job.admin, [change for change in job.changes if (change.kind == "group") == of_groups and not change.affects_retention]
+    )
 
 
 def _growths(job: Job) -> None:
@@ -70,19 +72,20 @@ def _offsets(job: Job, *, of_shares: bool) -> None:
     A group that has members is added to `job.problems`, because only its members can commit. The next run retries only the failed
     groups: the others may have advanced meanwhile.
     """
-    restored, shares = job.unfinished(), {row[0] for row in job.settings.share_starts}
+    restored = job.unfinished()
+    shares = {row[0] for row in job.settings.share_starts}
     waiting = {target.topic.name: job.states[target.topic.name]["groups"] for target in restored}
     # With its offset: version 0.2 may have added a later run, and has then left the metadata as it was.
-    texts = {tuple(row[:4]): row[4] for row in job.settings.offsets}
+    metadata = {tuple(row[:4]): row[4] for row in job.settings.offsets}
     for group, topics in sorted(job.backup.groups.items()):
         if (group in shares) != of_shares:
             continue
-        some = [target for target in restored if group in waiting[target.topic.name]]
+        group_targets = [target for target in restored if group in waiting[target.topic.name]]
         offsets = {
             TopicPartition(target.topic.name, number): Commit(
-                job.translated(target, number, offset), texts.get((group, target.source.name, number, offset), "")
+                job.translated(target, number, offset), metadata.get((group, target.source.name, number, offset), "")
             )
-            for target in some
+            for target in group_targets
             for number, offset in topics[target.source.name].items()
             if number in target.counts
         }
@@ -90,15 +93,15 @@ def _offsets(job: Job, *, of_shares: bool) -> None:
             if offsets:
                 job.admin.groups.require_idle(group)
                 if of_shares:
-                    job.admin.shares.reset(group, {place: one.offset for place, one in offsets.items()})
+                    job.admin.shares.reset(group, {partition: commit.offset for partition, commit in offsets.items()})
                 else:
                     job.admin.groups.commit(group, offsets)
         except AdminError as error:
             job.problems.append(f"no offsets were restored for group {group!r}: {error}. Then repeat the command")
             continue
-        for target in some:
+        for target in group_targets:
             waiting[target.topic.name].remove(group)
-        if some:
+        if group_targets:
             job.save()
 
 

@@ -23,13 +23,21 @@ Subscriptions = dict[str, dict[str, str]]  # their settings, by name
 
 def read_subscriptions(admin: Admin) -> Subscriptions:
     """Return the settings of each push subscription that the user may see, without secrets."""
-    return {one.name: _settings(one) for one in if_offered(lambda: visible_subscriptions(admin)) or ()}
+    return {subscription.name: _settings(subscription) for subscription in if_offered(lambda: visible_subscriptions(admin)) or ()}
 
 
-def _settings(one: Subscription) -> dict[str, str]:
-    endpoint = Endpoint(one.url, one.filter, one.content_type, one.timeout_ms, one.concurrency_max)
-    settings = {ID: one.id, TOPIC: one.topic, TOPIC_ID: one.topic_id, OWNER: one.owner, **endpoint.settings()}
-    settings[AUTHORIZATION_REQUIRED] = "true" if one.needs_authorization else None
+def _settings(subscription: Subscription) -> dict[str, str]:
+    endpoint = Endpoint(
+        subscription.url, subscription.filter, subscription.content_type, subscription.timeout_ms, subscription.concurrency_max
+    )
+    settings = {
+        ID: subscription.id,
+        TOPIC: subscription.topic,
+        TOPIC_ID: subscription.topic_id,
+        OWNER: subscription.owner,
+        **endpoint.settings(),
+    }
+    settings[AUTHORIZATION_REQUIRED] = "true" if subscription.needs_authorization else None
     return {key: str(text) for key, text in settings.items() if text is not None}
 
 
@@ -38,7 +46,8 @@ def plan_subscriptions(admin: Admin, stored: Subscriptions, topics: Mapping[str,
 
     `topics` maps the old name of each restored topic to its new name.
     """
-    planned, notes = {}, []
+    planned = {}
+    notes = []
     for name, settings in stored.items():
         if settings[TOPIC] in topics:
             wanted = settings | {TOPIC: topics[settings[TOPIC]], STATE: PAUSED}
@@ -57,9 +66,10 @@ def _obstacle(admin: Admin, name: str, settings: Mapping[str, str]) -> str | Non
     """Return why a subscription cannot be created with these settings, or None if it can."""
     try:
         if_permitted(lambda: subscription_names(admin))  # it explains a cluster without subscriptions
-        if (held := find_subscription(admin, name)) is not None:
-            if held.topic != settings[TOPIC]:
-                return f"it exists, and keeps its topic {held.topic!r}"
+        existing = find_subscription(admin, name)
+        if existing is not None:
+            if existing.topic != settings[TOPIC]:
+                return f"it exists, and keeps its topic {existing.topic!r}"
             return "it exists, and pushes the restored topic after `quorumlog subscriptions resume`"
         admin.configs.alter(resource_of(name), settings, validate_only=True)
     except AdminError as error:

@@ -40,7 +40,8 @@ def _begin(job: Job, target: Target) -> dict[str, Any]:
 
     The final settings are saved before the topic is changed.
     """
-    name, effective = target.topic.name, target.topic.effective
+    name = target.topic.name
+    effective = target.topic.effective
     state = {
         "id": UNKNOWN_ID,
         "source": target.source.name,
@@ -65,17 +66,19 @@ def _begin(job: Job, target: Target) -> dict[str, Any]:
 
 def _write(job: Job, target: Target, ends: Mapping[int, int]) -> None:
     """Write the records that each partition still lacks below its offset in `ends`."""
-    name, folder = target.topic.name, job.catalogue.folder(target.source.name)
-    stored, translate = _checked_ends(job, target, is_over=False), _translation(folder, target)
+    name = target.topic.name
+    folder = job.catalogue.folder(target.source.name)
+    stored = _checked_ends(job, target, is_over=False)
+    translate = _translation(folder, target)
     with job.observer.progress(name, target.records) as advance, targets.writing(job.admin, name) as writing:
         advance(sum(stored.values()))
         numbers = [number for number, count in ends.items() if stored[number] < count]
         for start in range(0, len(numbers), AT_ONCE):
-            some = [
+            streams = [
                 files.records(folder, number, target.source.partitions[number], stored[number], ends[number])
                 for number in numbers[start : start + AT_ONCE]
             ]
-            for block in filter(None, chain.from_iterable(zip_longest(*some))):
+            for block in filter(None, chain.from_iterable(zip_longest(*streams))):
                 writing.write(with_translated_notes(block, translate))
                 advance(len(block))
 
@@ -85,21 +88,21 @@ def _translation(folder: Place, target: Target) -> Translate:
 
     @lru_cache(AT_ONCE)
     def numbering(number: int) -> Numbering:
-        found = Numbering()
+        partition_numbering = Numbering()
         for block in files.records(folder, number, target.source.partitions[number], 0, target.counts[number]):
-            found.add(block.offsets)
-        return found
+            partition_numbering.add(block.offsets)
+        return partition_numbering
 
     return lambda number, offset: numbering(number).translate(offset)
 
 
 def _checked_ends(job: Job, target: Target, *, is_over: bool) -> dict[int, int]:
     """Return the number of records in each restored partition. Raises AdminError if another client has written some, too."""
-    found = targets.ends(job.admin, target.topic.name, len(target.counts))
-    for number, end in found.items():
+    ends = targets.ends(job.admin, target.topic.name, len(target.counts))
+    for number, end in ends.items():
         if end > target.counts[number] or (is_over and end < target.counts[number]):
             raise AdminError(
                 f"{target.topic.name}-{number} has {counted(end, 'record')} instead of {target.counts[number]}: "
                 "another client writes to it. Stop that client, delete the topic, and restore it again"
             )
-    return found
+    return ends

@@ -24,24 +24,27 @@ class Findings:
 
 def check(catalogue: Catalogue, observer: Observer = SILENT) -> Findings:
     """Verify all documents and data files of a backup. Raises AdminError if there is no backup, or `backup.json` is damaged."""
-    backup, found = catalogue.load(), Findings()
+    backup = catalogue.load()
+    findings = Findings()
     if backup.finished_ms is None:
-        found.problems.append(f"{catalogue.root} is not complete: no run of `quorumlog backup create` has succeeded")
+        findings.problems.append(f"{catalogue.root} is not complete: no run of `quorumlog backup create` has succeeded")
     try:
-        found.has_settings = catalogue.load_settings() is not None
+        findings.has_settings = catalogue.load_settings() is not None
     except DamagedFile as error:
-        found.problems.append(str(error))
+        findings.problems.append(str(error))
     for name in backup.topics:
         try:
             topic = catalogue.load_topic(name)
         except DamagedFile as error:
-            found.problems.append(str(error))
+            findings.problems.append(str(error))
             continue
-        found.topics, found.records, found.size = found.topics + 1, found.records + topic.records, found.size + topic.size
-        found.size += topic.earlier_size
+        findings.topics = findings.topics + 1
+        findings.records = findings.records + topic.records
+        findings.size = findings.size + topic.size
+        findings.size += topic.earlier_size
         with observer.progress(name, topic.records) as advance:
             for number, partition in sorted(topic.partitions.items()):
-                for one in (*partition.earlier, partition):
-                    found.problems += problems(catalogue.folder(name), one, number)
+                for copy in (*partition.earlier, partition):
+                    findings.problems += problems(catalogue.folder(name), copy, number)
                 advance(partition.records)
-    return found
+    return findings
