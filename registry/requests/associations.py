@@ -259,8 +259,8 @@ def batch_change(state: State, call: Call) -> Decision:
         if not is_trial:
             changes.add(*request_changes.records)
         associations = (
-            [] if is_trial else _matching(changes.state, lambda association, known=resource: association.resource_id == known.id)
-        )  # type: ignore[misc]
+            [] if is_trial else _matching(changes.state, lambda stored, topic=resource: stored.resource_id == topic.id)  # type: ignore[misc]
+        )
         infos = [
             _info(changes.state, association, call, with_schema=False) | schemas.get(association.association_type, {})
             for association in associations
