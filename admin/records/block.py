@@ -1,4 +1,4 @@
-"""Records as columns: the unit in which they are copied."""
+"""A block of records stored as columns, the unit in which records are copied."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -23,11 +23,11 @@ class Block:
         return len(self.offsets)
 
     def part(self, start: int, end: int | None = None) -> "Block":
-        """The records from one index to another one."""
+        """Return a block with the records from index `start` to before `end`."""
         columns = (self.offsets, self.times_ms, self.keys, self.values, self.headers)
         return Block(self.partition, *(column[start:end] for column in columns))  # type: ignore[arg-type]
 
     @property
     def largest(self) -> int:
-        """Bytes of the largest key and value together."""
+        """The size in bytes of the largest record, counting its key and its value."""
         return max(len(key or b"") + len(value or b"") for key, value in zip(self.keys, self.values, strict=True))

@@ -1,4 +1,4 @@
-"""The producers and consumers of confluent-kafka for a cluster: quiet, and with their errors as AdminError."""
+"""Creates producers and consumers of confluent-kafka for a cluster, with quiet logs, and converts their errors to AdminError."""
 
 import contextlib
 import time
@@ -28,17 +28,23 @@ UNREACHABLE = {
 
 
 def settings_for(servers: Servers, client_id: str) -> dict[str, Any]:
-    """The settings of librdkafka that say where the cluster is, and how to authenticate there."""
+    """Return the librdkafka settings for the cluster's addresses and for authentication."""
     return {"bootstrap.servers": servers.addresses, "client.id": client_id, **librdkafka_settings(servers.security)}
 
 
 def producer(servers: Servers, settings: Mapping[str, Any], needed: Mapping[str, Any] | None = None) -> Producer:
-    """`servers.tuning` overrides `settings`, but must not name what is `needed`. Raises InvalidInput."""
+    """Create a producer for the cluster. Raises InvalidInput.
+
+    The user's `servers.tuning` overrides `settings`, but must not change a setting in `needed`.
+    """
     return _made(Producer, servers, settings, needed or {})
 
 
 def batch_size(size_max: int | None) -> int:
-    """For a topic's max.message.bytes, if it is known. It limits whole batches, and librdkafka does not split a refused one."""
+    """Return the producer's `batch.size` for a topic whose max.message.bytes is `size_max`, or a cautious one if that is unknown.
+
+    The topic's limit applies to whole batches, and librdkafka does not split a refused batch.
+    """
     return CAUTIOUS_BATCH_BYTES if size_max is None else min(BATCH_BYTES, max(1, size_max - BATCH_OVERHEAD))
 
 
@@ -52,6 +58,7 @@ def consumer(servers: Target, settings: Mapping[str, Any], needed: Mapping[str, 
 def _made(
     kind: Callable[[dict[str, Any]], Client], servers: Servers, settings: Mapping[str, Any], needed: Mapping[str, Any]
 ) -> Client:
+    """Create a producer or a consumer from the combined settings. Raises InvalidInput if a setting is refused."""
     tuning = dict(servers.tuning)
     if fixed := [name for name in tuning if OTHER_NAMES.get(name, name) in needed]:
         raise InvalidInput(f"the property {fixed[0]} cannot be changed: the result depends on its value")
@@ -68,7 +75,7 @@ def _made(
 
 @contextlib.contextmanager
 def translated(servers: Target) -> Iterator[None]:
-    """Within the block, a KafkaException becomes an AdminError. A program that configures librdkafka gets its errors."""
+    """Convert a KafkaException in the `with` block to an AdminError, unless `servers` is a plain configuration of librdkafka."""
     try:
         yield
     except KafkaException as error:
@@ -78,7 +85,10 @@ def translated(servers: Target) -> Iterator[None]:
 
 
 def failure(error: KafkaError, servers: Servers) -> AdminError:
-    """The error of a client. A timeout is explained by what is wrong with the cluster, if that is visible."""
+    """Convert an error of librdkafka to an AdminError.
+
+    A timeout is explained by what is wrong with the cluster, if that is visible.
+    """
     if (error.code() in UNREACHABLE or error.retriable()) and (reason := complaint(servers)):
         return Unavailable(reason)
     if error.code() > 0:  # the others are librdkafka's own
@@ -87,7 +97,7 @@ def failure(error: KafkaError, servers: Servers) -> AdminError:
 
 
 def cause_of(refusal: KafkaError, producer: Producer) -> KafkaError:
-    """Why `produce` has refused a record. After a fatal error, librdkafka queues the cause a moment later."""
+    """Return the error that made `produce` refuse a record. After a fatal error, this waits briefly for its underlying cause."""
     deadline = time.monotonic() + CAUSE_S
     while refusal.code() == KafkaError._FATAL and time.monotonic() < deadline:
         try:
@@ -98,11 +108,15 @@ def cause_of(refusal: KafkaError, producer: Producer) -> KafkaError:
 
 
 def sentence(error: KafkaError) -> str:
+    """Format an error of librdkafka as its message followed by its name."""
     return f"{error.str()} ({error.name()})"
 
 
 def complaint(servers: Target) -> str | None:
-    """Why the cluster cannot be used now; None if it has a quorum, or if only librdkafka can reach it."""
+    """Contact the cluster, and return why it cannot be used now.
+
+    Returns None if it has a quorum, or if `servers` is a plain configuration of librdkafka.
+    """
     if not isinstance(servers, Servers):
         return None
     with Admin(servers, client_id="quorumlog-cli") as admin:

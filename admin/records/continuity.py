@@ -34,7 +34,7 @@ class Position(NamedTuple):
 
 
 class Gap(NamedTuple):
-    """A partition does not continue at the reader's offset. `error` is librdkafka's."""
+    """A report that a partition's log does not continue at the reader's offset. `error` is librdkafka's."""
 
     partition: TopicPartition
     offset: int
@@ -58,7 +58,7 @@ class RecordsLost(AdminError):
 
 
 class TopicReplaced(NotFound):
-    """The name of a topic belongs to another topic now."""
+    """The topic was deleted, and a new topic was created with the same name."""
 
 
 def offset_after(admin: Admin, gap: Gap) -> int:

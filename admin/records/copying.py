@@ -53,12 +53,13 @@ def copy_topic(
 
 
 def _left_out(admin: Admin, topic: str) -> str | None:
+    """Return a warning about delayed records that a copy of the topic would lack, or None."""
     # A copy into an existing topic needs no settings.
     return if_permitted(lambda: admin.delays.left_out(topic, admin.configs.of_topic(topic)))
 
 
 def _has_older(admin: Admin, source: Topic, wanted: Mapping[int, Span], age_ms: int) -> bool:
-    """Whether a span begins with a record that is older than this."""
+    """Return whether any of the spans begins with a record that is older than `age_ms`."""
     recent = admin.topics.offsets(source.places(), max(0, round(1000 * time.time()) - age_ms))
     spans = ((wanted[place.partition], first) for place, first in recent.items())
     return any(span.count and (first is None or first > span.start) for span, first in spans)
@@ -74,6 +75,11 @@ def _prepared(
     observer: Observer,
     translate: Translate,
 ) -> Iterator[None]:
+    """Prepare the target topic of a copy for the `with` block.
+
+    A missing topic is created like the source, and gets its final settings afterwards. An existing one must have the same number
+    of partitions.
+    """
     size = len(source.partitions)
     if (existing := to_admin.topics.find(target)) is None:
         replicas, settings = source.replication_factor, targets.own_settings(admin, source.name)

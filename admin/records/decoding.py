@@ -1,4 +1,4 @@
-"""Keys and values for people: decoded by the registry if they have a schema, and otherwise as text or as bytes."""
+"""Renders keys and values for display: decoded with the registry if they have a schema, and otherwise as text or as bytes."""
 
 import codecs
 import json
@@ -37,7 +37,9 @@ BINARY = re.compile(rb"[\x00-\x08\x0e-\x1a]")
 
 @dataclass(frozen=True, slots=True)
 class Content:
-    """A key or a value. `size` is that of the stored bytes. With `is_cut`, `text` is only the beginning.
+    """A key or a value of a record, prepared for display as text, JSON or hexadecimal digits.
+
+    `size` is that of the stored bytes. With `is_cut`, `text` is only the beginning.
 
     `schema_id` is null for a record that names its schema by a GUID.
     """
@@ -71,6 +73,7 @@ class LenientDecoder:
         return content if found is None else found.data
 
     def shown(self, message: Message, part: Part, size_max: int) -> Content | None:
+        """Return the key or the value for display, decoded if possible and shortened to `size_max` bytes; None if it is null."""
         if (content := message.key() if part == KEY else message.value()) is None:
             return None
         try:
@@ -82,7 +85,7 @@ class LenientDecoder:
         return shown(found.data, size_max, size=len(content), schema_id=found.schema_id)
 
     def _decode(self, message: Message, part: Part, content: bytes | None) -> Framed | None:
-        """Return the schema's name with the JSON; None if the content is not decoded. Raises PayloadError."""
+        """Decode content to JSON, and return it with the id of its schema; None if it is not decoded. Raises PayloadError."""
         if self._decoder is None or content is None:
             return None
         header = schema_header(headers_or_mark(message), part)
@@ -107,6 +110,7 @@ class LenientDecoder:
         return None
 
     def _may_request(self, is_likely: bool) -> bool:
+        """Return whether another schema may be requested: the registry has not failed, and not too many ids were unknown."""
         is_over = len(self._unknown[is_likely]) >= UNKNOWN_MAX[is_likely]
         if is_over and is_likely and not self.problem:
             self.problem = "further schemas are not looked up: too many binary keys or values begin like the id of one"
@@ -116,7 +120,7 @@ class LenientDecoder:
 def shown(
     content: bytes, size_max: int, *, size: int | None = None, schema_id: int | None = None, problem: str | None = None
 ) -> Content:
-    """At most `size_max` bytes of text. What is not UTF-8, or has bytes that no text has, is hexadecimal."""
+    """Prepare bytes for display as at most `size_max` bytes of text. Binary content is shown in hexadecimal."""
     size, is_cut = len(content) if size is None else size, len(content) > size_max
     if not is_text(content):
         count = size_max // 3
@@ -126,6 +130,7 @@ def shown(
 
 
 def is_text(content: bytes) -> bool:
+    """Return whether the content is valid UTF-8 without the control characters that indicate binary data."""
     try:
         content.decode()
     except UnicodeDecodeError:

@@ -1,4 +1,4 @@
-"""What becomes of the records that a producer sends: counts, and messages while records wait or fail."""
+"""Tracks the records that a producer sends: counts acknowledgments and failures, and notifies the user of delays and errors."""
 
 import contextlib
 import threading
@@ -20,7 +20,10 @@ DELAY_HEADERS = frozenset({DELIVER_AT, DELIVER_AFTER, DELIVER_CANCEL})
 
 
 class Receipt(NamedTuple):
-    """Where a record is stored. Without acknowledgments (acks=0), the offset is None."""
+    """The partition and offset at which a sent record was stored, with its input line.
+
+    Without acknowledgments (acks=0), the offset is None.
+    """
 
     line: int | None
     partition: int
@@ -28,10 +31,11 @@ class Receipt(NamedTuple):
 
 
 class Delivery:
-    """Sends records through one producer and counts what becomes of them. Call `finish` at the end, also after an exception.
+    """Sends records through one producer, and counts how many are acknowledged or fail.
 
-    A thread takes the answers, so that a failure is reported also while the next line is awaited. `notify` gets a line about the
-    first record that fails, and one every few seconds while records wait and none is answered; `explain` may know why they wait.
+    Call `finish` at the end, also after an exception. A thread polls for responses, so that a failure is reported even while the
+    caller waits for input. `notify` gets a line about the first record that fails, and one every few seconds while no waiting
+    record gets a response. `explain` returns the reason for such a wait, if it is known.
     """
 
     def __init__(
@@ -66,11 +70,13 @@ class Delivery:
 
     @property
     def waiting(self) -> int:
-        """How many records have no answer yet."""
+        """The number of sent records that are neither acknowledged nor failed yet."""
         return self.sent - self.acknowledged - self.failed
 
     def send(self, record: Record, partition: int, line: int | None = None, origin: str = "") -> None:
-        """Hand over one record; waits while librdkafka's queue is full. Raises BufferError if it does not fit an empty one.
+        """Pass one record to the producer, and wait while its queue is full.
+
+        Raises BufferError if the record exceeds an empty queue.
 
         `origin` names the input that has the line.
         """
@@ -98,18 +104,21 @@ class Delivery:
             return
 
     def check(self) -> None:
-        """Raises what a callback has raised."""
+        """Raise the exception that a callback has raised in the polling thread, if there is one."""
         if self._crash is not None:
             raise self._crash
 
     def wait(self, timeout_s: float) -> None:
-        """Until every record is acknowledged or given up, at most for this time."""
+        """Wait until every record is acknowledged or has failed, for at most `timeout_s`."""
         deadline = time.monotonic() + timeout_s
         while self.waiting and time.monotonic() < deadline:
             time.sleep(POLL_S / 10)
 
     def finish(self, timeout_s: float) -> None:
-        """Wait for the last time. Records without a response count as failed."""
+        """Wait up to `timeout_s` for the last responses, and stop the polling thread.
+
+        Records without a response count as failed.
+        """
         self.wait(timeout_s)
         self._is_over = True
         self._thread.join()
@@ -129,6 +138,7 @@ class Delivery:
                 self._crash = self._crash or error
 
     def _watch(self, now: float) -> None:
+        """Notify the user if records have waited for `notice_s` without any response."""
         if self.waiting <= 0:
             self._quiet_since = now
         elif now - max(self._quiet_since, self._noticed_at) >= self._notice_s:

@@ -8,12 +8,13 @@ from typing import Any
 
 @dataclass(frozen=True, slots=True)
 class Number:
-    """A number with a fraction or an exponent, as it was written."""
+    """A JSON number with a fraction or an exponent, kept as its original text."""
 
     text: str
 
 
 def _float_if_exact(text: str) -> float | Number:
+    """Parse a number as a float if that keeps its decimal value, and otherwise keep its text as a `Number`."""
     try:
         return float(text) if Decimal(repr(float(text))) == Decimal(text) else Number(text)
     except InvalidOperation:  # an exponent beyond all limits
@@ -24,7 +25,10 @@ AS_WRITTEN, BY_VALUE = json.JSONDecoder(parse_float=Number), json.JSONDecoder(pa
 
 
 def loads(content: bytes, decoder: json.JSONDecoder = AS_WRITTEN) -> Any:
-    """With BY_VALUE, 1.50 and 1.5 are the same number. Raises ValueError."""
+    """Parse JSON without rounding its numbers. Raises ValueError.
+
+    By default, numbers keep their spelling. With BY_VALUE, 1.50 and 1.5 are the same number.
+    """
     try:
         return decoder.decode(content.decode(json.detect_encoding(content)))
     except RecursionError:
@@ -34,7 +38,7 @@ def loads(content: bytes, decoder: json.JSONDecoder = AS_WRITTEN) -> Any:
 
 
 def dumps(value: Any, *, ensure_ascii: bool = False) -> str:
-    """As `json.dumps`. Raises RecursionError."""
+    """Serialize a value like `json.dumps`, and write each `Number` with its original digits. Raises RecursionError."""
     match value:
         case Number(text=text):
             return text

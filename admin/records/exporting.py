@@ -1,4 +1,4 @@
-"""Records as a file: JSON lines that `quorumlog produce --input json` reads, or CSV for a spreadsheet."""
+"""Exports records as JSON lines that `quorumlog produce --input json` reads, or as CSV for a spreadsheet."""
 
 import base64
 import csv
@@ -22,16 +22,20 @@ INNER_FORMULA = re.compile(r'[;\t\r\n]"*(?=[=+@-])')  # a spreadsheet that expec
 
 
 def json_lines(messages: Iterable[Message]) -> bytes:
-    """With the stored bytes. Raises UnreadableHeaders."""
+    """Format records as JSON lines, with keys and values as they are stored. Raises UnreadableHeaders."""
     return "".join(f"{json.dumps(record_fields(one), ensure_ascii=False)}\n" for one in messages).encode()
 
 
 def csv_head() -> bytes:
+    """Return the beginning of a CSV export: a byte order mark and the header row."""
     return BYTE_ORDER_MARK + _csv([COLUMNS])
 
 
 def csv_rows(messages: Iterable[Message], decoder: LenientDecoder) -> bytes:
-    """Decoded by the registry. A `form` is text, base64 or null. Raises UnreadableHeaders."""
+    """Format records as CSV rows, with keys and values decoded by the registry. Raises UnreadableHeaders.
+
+    The columns `key_form` and `value_form` are text, base64 or null.
+    """
     return _csv(_row(one, decoder) for one in messages)
 
 
@@ -43,13 +47,14 @@ def _row(message: Message, decoder: LenientDecoder) -> Sequence[object]:
 
 
 def _cells(content: bytes | None) -> tuple[str, str]:
+    """Return the two CSV cells of a key or a value: its text and its form."""
     if content is None:
         return "", "null"
     return (_text(content.decode()), "text") if is_text(content) else (_text(base64.b64encode(content).decode()), "base64")
 
 
 def _text(text: str) -> str:
-    """An apostrophe before all that a spreadsheet could take for a formula, or for a number that it rounds."""
+    """Insert an apostrophe before anything that a spreadsheet could take for a formula, or for a number that it would round."""
     text = INNER_FORMULA.sub(r"\g<0>'", text)
     return text if not text or text[0].isalpha() or text[0] in "{[" else f"'{text}"
 

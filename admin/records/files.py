@@ -24,7 +24,10 @@ UNDECODABLE = "save the file as UTF-8"  # the end of each message about a wrong 
 
 
 class Input:
-    """One pass over a file that the caller closes. `name` is for messages. Each iterator raises InvalidInput."""
+    """A file or pipe that is read once, as lines or bytes. The caller closes the file.
+
+    `name` is used in messages. Each iterator raises InvalidInput.
+    """
 
     def __init__(self, file: BinaryIO, name: str, encoding: str | None = None) -> None:
         self._file, self.name, self._encoding = file, name, encoding
@@ -33,7 +36,7 @@ class Input:
 
     @property
     def size(self) -> int | None:
-        """None for a pipe."""
+        """The size of the file in bytes, or None for a pipe."""
         try:
             status = os.fstat(self._file.fileno())
         except OSError:
@@ -41,14 +44,17 @@ class Input:
         return status.st_size if stat.S_ISREG(status.st_mode) else None
 
     def has_more(self, timeout_s: float) -> bool:
-        """False if a pipe stays silent for this time."""
+        """Return whether a read would not block, waiting up to `timeout_s` for a pipe."""
         try:
             return wait_readable(self._file, timeout_s)
         except (OSError, ValueError):  # it is in memory
             return True
 
     def check_encoding(self, *, needs_text: bool) -> None:
-        """Read a regular file in advance, and rewind it. Other errors are left to the pass that sends the earlier lines."""
+        """Read a regular file in advance, raise InvalidInput if its encoding is wrong, and rewind it.
+
+        Other errors are left to the real pass, which first sends the lines before them.
+        """
         if not self.size:
             return
         start, trial = self._file.tell(), Input(self._file, self.name, self._encoding)
@@ -65,12 +71,12 @@ class Input:
         return text.lines(self._unpacked(), self.name, encoding=self._encoding)
 
     def byte_lines(self) -> Iterator[bytes]:
-        """The same in UTF-8. Bytes that are not UTF-8 stay as they are."""
+        """Yield the lines of the input in UTF-8, decompressed if necessary. Bytes that are not UTF-8 stay as they are."""
         for line in text.byte_lines(self._unpacked(), self.name, encoding=self._encoding):
             yield line.removeprefix(b"\xef\xbb\xbf")  # files that were joined have several marks
 
     def raw_lines(self) -> Iterator[bytes]:
-        """The bytes between line feeds, whatever they are."""
+        """Yield the bytes between line feeds, without decoding or decompressing them."""
         count, held = 0, bytearray()
         while chunk := self.read(CHUNK_BYTES):
             first, *others = chunk.split(b"\n")
@@ -84,7 +90,7 @@ class Input:
             yield bytes(held)
 
     def read(self, size: int) -> bytes:
-        """What is there, up to a size: a pipe is not waited for until it has more."""
+        """Read up to `size` bytes. From a pipe, return what is available instead of waiting for more."""
         data, self._head = self._head[:size], self._head[size:]
         return data or self._take(size)
 
@@ -97,6 +103,7 @@ class Input:
         return data
 
     def _unpacked(self) -> BinaryIO:
+        """Return the input as a stream, decompressed if it is gzip. Raises InvalidInput for other archives and for workbooks."""
         while len(self._head) < 4 and b"\n" not in self._head and (more := self._take(CHUNK_BYTES)):
             self._head += more
         if kind := OTHERS.get(self._head[:4]):

@@ -1,4 +1,4 @@
-"""Which records a reader wants: regular expressions over their content, and fields of JSON values."""
+"""Filters for records: regular expressions over keys, values and headers, and comparisons with fields of JSON values."""
 
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
@@ -14,12 +14,15 @@ Accepts = Callable[[Message], bool]
 
 
 def all_of(filters: Sequence[Accepts]) -> Accepts:
-    """A record must satisfy each of them."""
+    """Return a filter that accepts a record only if all these filters do."""
     return lambda message: all(accepts(message) for accepts in filters)
 
 
 def expression(text: str, *, is_whole: bool = False) -> Callable[[bytes], bool]:
-    """Whether a content contains a match of a regular expression, or is one. Raises InvalidInput."""
+    """Compile a regular expression into a function that tests bytes for a match. Raises InvalidInput.
+
+    With `is_whole`, the entire content must match.
+    """
     import re2  # in linear time, whatever the expression
 
     options = re2.Options()
@@ -38,19 +41,19 @@ def _reason(error: Exception) -> str:
 
 
 def by_key(text: str) -> Accepts:
-    """Of records without a key, none matches."""
+    """Return a filter for records whose key contains a match of the regular expression. Records without a key never match."""
     matches = expression(text)
     return lambda message: (key := message.key()) is not None and matches(key)
 
 
 def by_value(text: str) -> Accepts:
-    """Of tombstones, none matches."""
+    """Return a filter for records whose value contains a match of the regular expression. Tombstones never match."""
     matches = expression(text)
     return lambda message: (value := message.value()) is not None and matches(value)
 
 
 def by_header(text: str) -> Accepts:
-    """NAME, or NAME=REGEX for one of the values of this header."""
+    """Return a filter for records that have a header: `text` is NAME, or NAME=REGEX to match one of its values, too."""
     name, equals, pattern = text.partition("=")
     if not name:
         raise InvalidInput(f"{text!r} is not NAME or NAME=REGEX")
@@ -64,7 +67,10 @@ def by_header(text: str) -> Accepts:
 
 
 def by_field(text: str) -> Accepts:
-    """NAME=VALUE of a JSON object; a.b is the field b in the object a. A text equals itself, other values their JSON."""
+    """Return a filter for records whose JSON value has a field with a given value. `text` is NAME=VALUE.
+
+    The name a.b means the field b in the object a. A string is compared as it is, and other values by their JSON.
+    """
     path, equals, wanted = text.partition("=")
     if not equals or not (path := path.strip()):
         raise InvalidInput(f"{text!r} is not KEY=VALUE")
@@ -80,7 +86,10 @@ def by_field(text: str) -> Accepts:
 
 
 def _field(value: Any, path: str) -> Any:
-    """Raises LookupError. A field whose own name has a dot comes first."""
+    """Return the field at a dotted path in a JSON value. Raises LookupError.
+
+    A field whose own name contains the dots takes precedence.
+    """
     if not isinstance(value, Mapping):
         raise LookupError(path)
     if path in value:

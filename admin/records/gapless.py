@@ -27,7 +27,10 @@ SETTINGS = {"queued.max.messages.kbytes": 32 << 10, "fetch.queue.backoff.ms": 50
 
 
 def stable_spans(admin: Admin, topic: str, notify: Callable[[str], None], start: Goal = EARLIEST) -> dict[int, Span]:
-    """What each partition has now, below its last stable offset. Open transactions that hide records are reported."""
+    """Return the span of each partition from `start` to its last stable offset.
+
+    Warn if an open transaction hides many records.
+    """
     found = spans(admin, admin.topics.describe(topic).places(), start)
     for place, last in admin.topics.offsets(found, LATEST).items():
         if (last or 0) - found[place].end > HIDDEN_MAX:
@@ -36,7 +39,10 @@ def stable_spans(admin: Admin, topic: str, notify: Callable[[str], None], start:
 
 
 class TopicReading:
-    """One pass over some partitions of a topic. `epochs` has the leader epoch of the last record of each partition."""
+    """Reads given spans of a topic's partitions once, as blocks of committed records.
+
+    `epochs` has the leader epoch of the last record of each partition.
+    """
 
     def __init__(self, admin: Admin, topic: str, wanted: Mapping[int, Span], notify: Callable[[str], None]) -> None:
         self._admin, self._topic, self._notify = admin, topic, notify
@@ -45,7 +51,7 @@ class TopicReading:
         self.epochs: dict[int, int | None] = {number: span.epoch for number, span in wanted.items()}
 
     def blocks(self) -> Iterator[Block]:
-        """All records of the spans. Raises AdminError."""
+        """Yield all records of the spans, in blocks of one partition each. Raises AdminError."""
         if not self._wanted:
             return
         with Reader(self._admin.servers, SETTINGS, needed=GAPLESS, batching=BATCHING) as reader:
@@ -70,6 +76,7 @@ class TopicReading:
         return start
 
     def _block(self, number: int, found: Sequence[Message]) -> Block:
+        """Convert messages of one partition to a block, and remember the leader epoch of the last one."""
         self.epochs[number] = found[-1].leader_epoch()
         return Block(
             number,

@@ -1,4 +1,4 @@
-"""The headers of a record from confluent-kafka."""
+"""Reads the headers of a confluent-kafka message safely, even if a name is not UTF-8."""
 
 from collections.abc import Sequence
 from operator import methodcaller
@@ -19,7 +19,7 @@ class UnreadableHeaders(InvalidInput):
 
 
 def headers_of(message: Message) -> Any:
-    """Pairs of a name and a value, or None. Raises UnreadableHeaders."""
+    """Return a record's headers as pairs of name and value, or None if it has none. Raises UnreadableHeaders."""
     if (found := headers_or_mark(message)) is UNREADABLE:
         place = f"{message.topic()}-{message.partition()}, offset {message.offset()}"
         raise UnreadableHeaders(f"the name of a header is not UTF-8 in the record at {place}")
@@ -27,7 +27,7 @@ def headers_of(message: Message) -> Any:
 
 
 def headers_or_mark(message: Message) -> Any:
-    """The same, or UNREADABLE."""
+    """Return a record's headers (None if it has none), or the placeholder UNREADABLE if a name is not UTF-8."""
     try:
         return _headers(message)
     except (UnicodeDecodeError, SystemError):
@@ -36,7 +36,7 @@ def headers_or_mark(message: Message) -> Any:
 
 
 def all_headers_or_marks(messages: Sequence[Message]) -> list[Any]:
-    """The same for many records, without a call in Python for each."""
+    """Return the headers of each record, or UNREADABLE for one with a name that is not UTF-8. Avoids a Python call per record."""
     found: list[Any] = []
     rest = map(_headers, messages)
     while len(found) < len(messages):

@@ -42,19 +42,23 @@ class StoredPosition(NamedTuple):
 
     @property
     def records_end(self) -> int:
+        """The offset after the last record that was read, or `offset` if its epoch is unknown."""
         return self.offset if self.epoch == NO_EPOCH else self.epoch_offset
 
     @property
     def exact_epoch(self) -> int:
-        """The epoch with which a consumer may validate `offset` itself. A marker can be from a later one."""
+        """The leader epoch with which a consumer may validate `offset` itself, or NO_EPOCH.
+
+        It is unknown if markers follow the last record, because a marker can be from a later epoch.
+        """
         return self.epoch if self.epoch_offset == self.offset else NO_EPOCH
 
     def rest(self) -> Span:
-        """All records from here on, for a `Reader`."""
+        """Return the endless span from this position on, for a `Reader`."""
         return Span(self.offset, ENDLESS, None if self.exact_epoch == NO_EPOCH else self.epoch)
 
     def advanced(self, offset: int, last: Message | None = None) -> Self:
-        """The position at a later offset. `last` is the last record that was read on the way."""
+        """Return this position moved forward to `offset`. `last` is the last record that was read on the way."""
         if last is None:
             return self._replace(offset=offset)
         epoch = last.leader_epoch()
@@ -70,13 +74,14 @@ class Diverged(AdminError):
 
 
 class OtherTopic(Diverged):
-    """The position belongs to another topic of the same name."""
+    """The stored position belongs to a different topic that had the same name."""
 
     def __init__(self, topic: str, remark: str = "") -> None:
         super().__init__(f"topic {topic!r} was deleted and created again, or this is another cluster{remark}")
 
 
 def lost(place: TopicPartition, position: StoredPosition, end: int | None = None) -> Diverged:
+    """Return the error for a partition that has lost or replaced records before a position (from `end` on, if known)."""
     which = "before it" if end is None else f"from offset {end} on"
     where = f"{place} does not continue at offset {position.offset}"
     return Diverged(f"{where}: the cluster has lost or replaced records {which}", end)
@@ -95,7 +100,10 @@ def resume(admin: Admin, topic: str, positions: Mapping[int, StoredPosition]) ->
 
 
 class _Check:
-    """One call of `resume`. Each attempt begins with `locate`."""
+    """Validates stored positions against the leaders of their partitions, for one call of `resume`.
+
+    Each attempt begins with `locate`.
+    """
 
     _topic: Topic
 
@@ -105,23 +113,27 @@ class _Check:
         self._remark = ""
 
     def locate(self, numbers: list[int]) -> dict[int, Node | AdminError]:
+        """Refresh the metadata, and return the leader to query for each partition, or the error that prevents it."""
         self._topic = self._admin.topics.describe(self._name)
         self._forks = () if all(map(self._is_recent, numbers)) else self._lineage()
         return {number: self._refusal(number) or self._leader(number) for number in numbers}
 
     def at_leader(self, node: Node, numbers: list[int]) -> dict[int, StoredPosition | AdminError]:
+        """Query one leader, and return for each partition the position at which the reader continues, or an error."""
         ends = self._epoch_ends(node, numbers)
         return {number: end if isinstance(end, AdminError) else self._continued(number, end) for number, end in ends.items()}
 
     def _is_own(self, number: int) -> bool:
+        """Return whether the position has the id of the present topic, or no topic id."""
         return self._topic.id.hex.startswith(self._positions[number].topic_id)
 
     def _is_recent(self, number: int) -> bool:
-        """Whether the lineage cannot concern the position."""
+        """Return whether the lineage is irrelevant: the position has no topic id, or the present topic id and leader epoch."""
         position, exists = self._positions[number], number < len(self._topic.partitions)
         return not position.topic_id or (self._is_own(number) and exists and position.epoch == self._present_epoch(number))
 
     def _lineage(self) -> tuple[Fork, ...]:
+        """Fetch the forks of the topic's lineage. There are none if the cluster lacks lineages, or the user may not read them."""
         try:
             report = self._admin.configs.state(Resource.topic(self._name), LINEAGE.name)
         except Unsupported:
@@ -135,17 +147,24 @@ class _Check:
         return forks_in(report) if report else ()
 
     def _inherited(self, number: int) -> Inherited | None:
-        """A position without an epoch may be from before a restore, so it counts as one of the first epoch."""
+        """Return the part of this partition that is inherited from the position's topic, or None.
+
+        A position without an epoch may be from before a restore, so it counts as one of the first epoch.
+        """
         position = self._positions[number]
         ids = [one.topic_id for one in self._forks if position.topic_id and one.topic_id.hex.startswith(position.topic_id)]
         return inherited(self._forks, number, ids[0], max(0, position.epoch)) if ids else None
 
     def _needed_end(self, number: int) -> int:
-        """A copy also needs the markers, because the end of a mirror aborts the open transactions."""
+        """Return the offset up to which the log must be intact for the reader to continue.
+
+        In a copy of the topic this includes the markers, because the end of a mirror aborts the open transactions.
+        """
         position = self._positions[number]
         return position.records_end if self._is_own(number) else position.offset
 
     def _refusal(self, number: int) -> Diverged | None:
+        """Return an error if the position belongs neither to this topic nor to one of its ancestors."""
         return None if self._is_own(number) or self._inherited(number) else OtherTopic(self._name, self._remark)
 
     def _leader(self, number: int) -> Node | AdminError:
@@ -158,13 +177,16 @@ class _Check:
         return self._topic.partitions[number].leader_epoch
 
     def _epoch(self, number: int) -> int:
-        """The epoch whose end must not be before the position."""
+        """Return the leader epoch to look up. In an intact log, it ends at or after the reader's records."""
         part = self._inherited(number)
         epoch = part.leader_epoch if part and not self._is_own(number) else self._positions[number].epoch
         return self._present_epoch(number) if epoch == NO_EPOCH else epoch
 
     def _epoch_ends(self, node: Node, numbers: list[int]) -> dict[int, int | AdminError]:
-        """-1 for an epoch that the leader does not know. It refuses the request if the metadata was out of date."""
+        """Request from a leader the end offset of each position's epoch; -1 means that it does not know the epoch.
+
+        The leader refuses the request if our metadata is out of date.
+        """
         transport, api = self._admin.transport, ApiKey.OFFSET_FOR_LEADER_EPOCH
         if transport.version_of(api, node=node) is None:
             return dict.fromkeys(numbers, -1)
@@ -177,6 +199,7 @@ class _Check:
         return {one.partition: error_in(one, f"{self._name}-{one.partition}") or one.end_offset for one in found}
 
     def _continued(self, number: int, end: int) -> StoredPosition | AdminError:
+        """Return the position at which the reader continues, given the `end` of its epoch, or the error that prevents it."""
         position, place, epoch = self._positions[number], TopicPartition(self._name, number), self._present_epoch(number)
         if 0 <= epoch < self._epoch(number):
             return lost(place, position)

@@ -26,7 +26,7 @@ DOTS = re.compile(r"\\.|\[(?:\\.|[^\]\\])*\]?|(\.)", re.DOTALL)  # outside of es
 
 
 def selects(text: str) -> Callable[[bytes], bool]:
-    """Whether a query selects something in a JSON value, or whether a condition such as `$.price > 10` holds for it.
+    """Compile a JSONPath query, or a condition such as `$.price > 10`, into a function that tests a JSON value.
 
     Content that is not JSON does not match. Both this function and its result raise InvalidInput.
     """
@@ -55,6 +55,7 @@ def _parsed(content: bytes) -> Any:
 
 
 def _compiled(environment: JSONPathEnvironment, text: str) -> Callable[[Any], bool]:
+    """Compile the text as a JSONPath query, or else as a filter condition. Raises InvalidInput if it is neither."""
     problems = (JSONPathError, OverflowError, RecursionError)
     try:
         query = environment.compile(text)
@@ -75,7 +76,7 @@ def _compiled(environment: JSONPathEnvironment, text: str) -> Callable[[Any], bo
 
 
 class _Clock(JSONPathSegment):
-    """Passes its nodes on, until the time for one value is over."""
+    """A query segment that passes its nodes on unchanged, and raises InvalidInput when one value has used up its CPU time."""
 
     env: "_Environment"
 
@@ -89,6 +90,8 @@ class _Clock(JSONPathSegment):
 
 
 class _Parser(Parser):
+    """A JSONPath parser that adds a time check before each segment that can select several nodes."""
+
     def parse_query(self, stream: TokenStream, *, in_filter: bool = False) -> Iterator[JSONPathSegment]:
         for segment in super().parse_query(stream, in_filter=in_filter):
             if not JSONPathQuery(env=self.env, segments=(segment,)).singular_query():
@@ -96,13 +99,13 @@ class _Parser(Parser):
             yield segment
 
     def parse_integer_literal(self, stream: TokenStream) -> Expression:
-        """The library converts through a float, which rounds ids above 2**53."""
+        """Parse an integer without rounding it. The library converts through a float, which rounds ids above 2**53."""
         super().parse_integer_literal(stream)
         return IntegerLiteral(stream.current, value=int(Decimal(stream.current.value)))
 
 
 class _Pattern(FilterFunction):
-    """match() and search() with RE2: the library's engine backtracks."""
+    """The JSONPath functions match() and search(), implemented with RE2 because the library's engine backtracks."""
 
     arg_types = [ExpressionType.VALUE, ExpressionType.VALUE]  # noqa: RUF012 (the library demands a list)
     return_type = ExpressionType.LOGICAL
@@ -122,7 +125,10 @@ class _Pattern(FilterFunction):
 
 
 class _Number(FilterFunction):
-    """number() is not in the RFC, by which no text is greater than a number. Cells of CSV and decimals of Avro are texts."""
+    """The JSONPath function number(), which converts a numeric string so that it can be compared with numbers.
+
+    It is not in the RFC, by which no string is greater than a number. Cells of CSV and decimals of Avro are strings.
+    """
 
     arg_types = [ExpressionType.VALUE]  # noqa: RUF012 (the library demands a list)
     return_type = ExpressionType.VALUE

@@ -1,4 +1,4 @@
-"""The last records of some partitions. They are counted as records: markers and compaction leave offsets without one."""
+"""Reads the last records of partitions. They are counted as records: markers and compaction leave offsets without one."""
 
 from collections import deque
 from collections.abc import Mapping
@@ -12,13 +12,13 @@ from .reading import Reader, partition_of
 
 
 def last_records(reader: Reader, logs: Mapping[TopicPartition, Span], count: int) -> list[Message]:
-    """At most so many of all partitions together, in the order of their times."""
+    """Return the newest `count` records of all partitions together, sorted by timestamp."""
     found = last_of_each(reader, logs, count)
     return sorted((one for some in found.values() for one in some), key=lambda one: one.timestamp()[1])[-count:]
 
 
 def last_of_each(reader: Reader, logs: Mapping[TopicPartition, Span], count: int) -> dict[TopicPartition, list[Message]]:
-    """At most so many of each partition, in order."""
+    """Return the last `count` records of each partition, or fewer, in offset order."""
     found: dict[TopicPartition, list[Message]] = {place: [] for place in logs}
     unread, window = dict(logs), 2 * count
     while unread := {place: log for place, log in unread.items() if log.count and len(found[place]) < count}:

@@ -17,10 +17,14 @@ RETRY_SUFFIX = re.compile(r"\.retry\.\d+$")
 
 
 class LetterGuard:
-    """A dead-letter topic is known by its setting, by its name, or by the headers of its records."""
+    """Checks that a topic is a dead-letter topic, by its setting, by its name, or by the headers of its records."""
 
     def __init__(self, admin: Admin, topic: str, warn: Callable[[str], None] | None = None) -> None:
-        """Raises InvalidInput for a queue. Readers pass `warn`, because other programs write dead letters without headers."""
+        """Inspect the topic's settings and name. Raises InvalidInput if it is a queue.
+
+        Readers pass `warn` to get a warning instead of an error from `checked`, because other programs write dead-letter records
+        without headers.
+        """
         self._admin, self._topic, self._warn = admin, topic, warn
         admin.topics.describe(topic)
         is_declared = (if_offered(lambda: admin.configs.of_topic(topic)) or {}).get(TAKES_DEAD_LETTERS) == "true"
@@ -31,7 +35,7 @@ class LetterGuard:
         self._accepts_all = is_declared or (bool(TOPIC_NAME.search(topic)) and not self._is_for_retries)
 
     def checked(self, letters: Iterable[Letter]) -> Iterator[Letter]:
-        """Raises InvalidInput, or warns, at the first record that is not a dead letter."""
+        """Yield the records unchanged, but raise InvalidInput, or warn once, at the first that is not a dead-letter record."""
         for letter in letters:
             if not self._accepts_all and (self._is_for_retries or not (letter.origin or ERROR in letter.causes)):
                 why = "it is a retry topic" if self._is_for_retries else "record {}:{} names no cause".format(*letter.place)
@@ -43,6 +47,7 @@ class LetterGuard:
             yield letter
 
     def _advice(self) -> str:
+        """Return a hint that names the dead-letter topics that the user may have meant."""
         admin, similar = self._admin, re.compile(rf"(^|[._-]){re.escape(self._stem)}($|[._-])")
         names = {name for name in topics_of_letters(admin) if similar.search(name)}
         with suppress(AdminError):  # the user may lack permissions on the groups

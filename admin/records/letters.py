@@ -1,11 +1,11 @@
-"""Dead-letter records, whose headers say why they could not be handled.
+"""Reads dead-letter records, whose headers say why they could not be handled.
 
-Those of quorumlog.clients.retries and of Kafka Connect have the same headers. Spring Kafka's have others, with binary numbers.
-Those of share groups have Kafka's (KIP-1191). Such a letter may only name its record, and may have been written twice.
+quorumlog.clients.retries and Kafka Connect write the same headers. Spring Kafka writes others, with binary numbers. Share groups
+write those of KIP-1191. A share group's dead-letter record may only refer to its original, and may have been written twice.
 
-A replay adds a record to the topic of dead letters, in the same transaction: a tombstone without a key, whose header names the
-letters of its partition that were replayed. So a letter is replayed once, whatever fails. The note about discarded letters is
-the same with one more header, so older versions skip these letters, too.
+A replay adds a note to the dead-letter topic, in the same transaction: a tombstone without a key, whose header lists the replayed
+offsets of its partition. So each record is replayed once, whatever fails. The note about discarded records has one more header
+and is otherwise the same, so older versions skip these records, too.
 """
 
 import re
@@ -68,47 +68,52 @@ Place = tuple[int, int]  # partition and offset
 
 @dataclass(frozen=True, slots=True)
 class Letter:
-    """One dead letter. What its headers do not say is empty, or None."""
+    """A dead-letter record, with the cause and the origin that its headers state. Missing details are empty or None."""
 
     message: Message
     causes: Mapping[str, str]
-    original: Message | None = None  # if the letter only names its record, and that was read
+    original: Message | None = None  # set if the dead-letter record only refers to its original, and that was read
 
     @property
     def record(self) -> Message:
+        """The failed record: the original if it was fetched, and otherwise the dead-letter record itself."""
         return self.message if self.original is None else self.original
 
     @property
     def place(self) -> Place:
+        """The partition and the offset of this record in the dead-letter topic."""
         return self.message.partition() or 0, self.message.offset() or 0
 
     @property
     def error(self) -> str:
+        """The class name of the error that made the record fail."""
         return self.causes.get(ERROR) or NO_CAUSE
 
     @property
     def text(self) -> str:
+        """The message of the error that made the record fail."""
         return self.causes.get(MESSAGE, "")
 
     @property
     def origin(self) -> str | None:
-        """TOPIC:PARTITION:OFFSET of the record."""
+        """The location of the original record as TOPIC:PARTITION:OFFSET, or None if its topic is unknown."""
         found = [self.causes.get(name) for name in (TOPIC, PARTITION, OFFSET)]
         return ":".join(one or "?" for one in found) if found[0] else None
 
     @property
     def shown_origin(self) -> str | None:
+        """The location of the original record, formatted for display."""
         return self.origin and with_hyphen(self.origin)
 
     @property
     def source(self) -> tuple[TopicPartition, int] | None:
-        """The partition and the offset of the record."""
+        """The partition and the offset of the original record, or None if the headers lack them."""
         topic, partition, offset = self.causes.get(TOPIC), self.number(PARTITION), self.number(OFFSET)
         return (TopicPartition(topic, partition), offset) if topic and partition is not None and offset is not None else None
 
     @property
     def topic_id(self) -> str:
-        """The hexadecimal id of the record's topic, with which the id of a share group's letter begins."""
+        """The hexadecimal id of the original's topic. Only the dead-letter records of share groups have one."""
         return self.causes.get(SHARE_ID, "")[:32]
 
     @property
@@ -121,14 +126,15 @@ class Letter:
 
     @property
     def has_record(self) -> bool:
-        """Otherwise it only names its record."""
+        """Whether the key and the value of the original are included. Otherwise this record only refers to the original."""
         return self.causes.get(COPIED) != "false"
 
     def number(self, name: str) -> int | None:
+        """Return the cause header `name` as an integer, or None if it is missing or not a number."""
         return _number(self.causes.get(name, ""))
 
     def fields(self) -> dict[str, Any]:
-        """As JSON and YAML show it: the record as `consume` does, and the cause."""
+        """Return the fields for JSON or YAML output: the record as `consume` shows it, its origin, and the cause."""
         cause = {
             "group": self.causes.get(GROUP) or self.causes.get(CONNECTOR),
             "attempts": self.number(ATTEMPTS),
@@ -149,7 +155,7 @@ class Letter:
 
 @dataclass(slots=True)
 class Cause:
-    """The letters with the same exception. `example` is the message of the last one."""
+    """A summary of the dead-letter records that have the same error. `example` is the error message of the last one."""
 
     error: str
     count: int = 0
@@ -159,23 +165,23 @@ class Cause:
 
 
 def topics_of_letters(admin: Admin) -> list[str]:
-    """The topics whose names contain dlq or dlt."""
+    """List the topics that have the word dlq or dlt in their name."""
     return [name for name in admin.topics.all() if TOPIC_NAME.search(name)]
 
 
 def read_letters(admin: Admin, topic: str, start: Goal = EARLIEST) -> Generator[Letter, None, None]:
-    """The letters that were neither replayed nor discarded. Raises AdminError."""
+    """Yield the records of a dead-letter topic that were neither replayed nor discarded. Raises AdminError."""
     with closing(letter_batches(admin, spans(admin, admin.topics.describe(topic).places(), start))) as batches:
         for letters, _ in batches:
             yield from letters
 
 
 def letter_batches(admin: Admin, wanted: Mapping[TopicPartition, Span]) -> Generator[tuple[list[Letter], float], None, None]:
-    """The same in lists, which may be empty, each with the share of the work that is done.
+    """Yield the pending dead-letter records of the spans in lists, each with the fraction of the work that is done.
 
-    It takes two passes, because a letter comes before the record which says that it was replayed.
+    A list may be empty. The spans are read twice, because a record comes before the note that it was replayed or discarded.
     """
-    notes: dict[Place, int] = {}  # the offset of the note about each letter that has one
+    notes: dict[Place, int] = {}  # the offset of the note about each dead-letter record that has one
     ids, begun = dict[str, Place](), dict[int, list[Letter]]()
     done, total = 0, 2 * sum(span.count for span in wanted.values())
     with Reader(admin.servers, low_memory_settings(admin.servers)) as reader:
@@ -191,7 +197,7 @@ def letter_batches(admin: Admin, wanted: Mapping[TopicPartition, Span]) -> Gener
 
 
 def _once(letters: Iterable[Letter], ids: dict[str, Place], notes: Mapping[Place, int]) -> Iterator[Letter]:
-    """Without the letters that a share group has written again after a failover.
+    """Drop the duplicate dead-letter records that a share group has written after a failover.
 
     A record that got the offset of a lost one has the same id, and another leader epoch. A record that fails again after a
     reset of its group has the same id, and another position id. A position from below level 4 has no id, so its letter counts
@@ -208,7 +214,9 @@ def _once(letters: Iterable[Letter], ids: dict[str, Place], notes: Mapping[Place
 
 
 def _joined(letters: Iterable[Letter], begun: dict[int, list[Letter]]) -> Iterator[Letter]:
-    """A letter that was too large has several records, which follow each other. It has the place of the first one.
+    """Reassemble the dead-letter records that were split into consecutive parts because of their size.
+
+    The result has the offset of the first part.
 
     `begun` keeps the parts of each partition's incomplete letter.
     """
@@ -223,7 +231,10 @@ def _joined(letters: Iterable[Letter], begun: dict[int, list[Letter]]) -> Iterat
 
 
 def causes_of(letters: Iterable[Letter], earlier: Iterable[Cause] = ()) -> list[Cause]:
-    """The most frequent cause first. The letters are added to the `earlier` causes."""
+    """Group dead-letter records by their error, and return the groups with the most frequent first.
+
+    Counts are added to `earlier`.
+    """
     causes = {cause.error: cause for cause in earlier}
     for letter in letters:
         cause, time_ms = causes.setdefault(letter.error, Cause(letter.error)), letter.message.timestamp()[1]
@@ -235,10 +246,12 @@ def causes_of(letters: Iterable[Letter], earlier: Iterable[Cause] = ()) -> list[
 
 
 def is_cause(header: str) -> bool:
+    """Return whether a header name is one of those that describe why a record was dead-lettered."""
     return header.startswith((CONNECT, OWN, SPRING, SHARE, "_connect.errors."))
 
 
 def letter_of(message: Message) -> Letter:
+    """Parse the cause headers of a dead-letter record, in the format of Kafka Connect, Spring Kafka or share groups."""
     found = headers_of(message) or ()
     causes: dict[str, str] = {}
     for name, value in found:
@@ -254,7 +267,10 @@ def letter_of(message: Message) -> Letter:
 
 
 def _of_share_group(message: Message, headers: Mapping[str, str]) -> dict[str, str]:
-    """Other headers of causes belong to the record, which was a dead letter before."""
+    """Translate the cause headers of a share group to the common names.
+
+    Other cause headers are dropped: they belong to the original, which was itself a dead-letter record.
+    """
     causes = {SHARES_NAMES.get(name.removeprefix(SHARE), name): text for name, text in headers.items() if name.startswith(SHARE)}
     causes.setdefault(COPIED, "false" if message.key() is None and message.value() is None else "true")  # Kafka does not say
     error = next((name for words, name in SHARES_ERRORS.items() if words in causes.get(MESSAGE, "")), "")
@@ -270,7 +286,7 @@ def _number(text: str) -> int | None:
 
 
 def replayed_offsets(message: Message) -> Sequence[int] | None:
-    """The letters of the same partition that the record says were replayed. None: it is a letter itself."""
+    """Return the offsets that a note lists as replayed or discarded in its partition, or None if the record is no note."""
     found = headers_of(message) or ()
     if message.key() is not None or message.value() is not None:
         return None
@@ -283,7 +299,7 @@ def replayed_offsets(message: Message) -> Sequence[int] | None:
 def wants(
     place: Sequence[Place], cause: Callable[[bytes], bool] | None, group: str | None, ids: Sequence[str] = ()
 ) -> Callable[[Letter], bool]:
-    """Which letters a command is about. Everything that is given must apply."""
+    """Return a filter for the dead-letter records that match all given criteria: location, cause, group and id."""
 
     def accepts(letter: Letter) -> bool:
         return (

@@ -1,4 +1,4 @@
-"""Records as lines of JSON: what `consume --output json` prints, `produce --input json` sends."""
+"""Converts records to and from the JSON lines that `consume --output json` prints and `produce --input json` reads."""
 
 import base64
 from collections.abc import Sequence
@@ -23,7 +23,7 @@ class LineError(InvalidInput):
 
 @dataclass(frozen=True, slots=True)
 class Record:
-    """What a line says of a record. Without a value, it is a tombstone."""
+    """A record to send, as read from a line of input. Without a value, it is a tombstone."""
 
     key: bytes | None
     value: bytes | None
@@ -34,7 +34,7 @@ class Record:
 
 
 def record_fields(message: Message) -> dict[str, Any]:
-    """One record as JSON and YAML show it."""
+    """Return a record as a dictionary for JSON or YAML output. Content that is not UTF-8 is given in base64."""
     place = {"topic": message.topic(), "partition": message.partition(), "offset": message.offset()}
     content = _text_field("key", message.key()) | _text_field("value", message.value())
     found = headers_of(message) or ()
@@ -43,6 +43,7 @@ def record_fields(message: Message) -> dict[str, Any]:
 
 
 def _text_field(name: str, content: Any) -> dict[str, str | None]:
+    """Return the content as the field `name`, or in base64 as `NAME_base64` if it is not UTF-8."""
     if content is None:
         return {name: None}
     try:
@@ -52,7 +53,7 @@ def _text_field(name: str, content: Any) -> dict[str, str | None]:
 
 
 def read_record(line: bytes) -> Record:
-    """The record of such a line. Its offset does not count. Raises LineError."""
+    """Parse a JSON line, as `record_fields` produces it, into a record to send. Its offset is ignored. Raises LineError."""
     try:
         fields = exact.loads(line)
     except ValueError as error:
@@ -77,6 +78,7 @@ def read_record(line: bytes) -> Record:
 
 
 def _content(fields: dict[str, Any], name: str) -> bytes | None:
+    """Return the bytes of the field `name`, or of its base64 variant. Raises LineError."""
     if (encoded := fields.get(f"{name}_base64")) is not None:
         try:
             return base64.b64decode(encoded, validate=True)
@@ -86,7 +88,7 @@ def _content(fields: dict[str, Any], name: str) -> bytes | None:
 
 
 def content_of(value: Any, name: str, *, ensure_ascii: bool = False) -> bytes | None:
-    """A text as it is, anything else in JSON's spelling; null is nothing. Raises LineError."""
+    """Convert a JSON value to bytes: a string as UTF-8, null as None, and anything else as JSON. Raises LineError."""
     if value is None:
         return None
     try:

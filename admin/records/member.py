@@ -19,7 +19,7 @@ class Member:
     """A member of a consumer group. What was read is committed every few seconds, and at the end of the `with` block."""
 
     def __init__(self, servers: Servers, group: str, *, reset: str = "earliest") -> None:
-        """`reset` says where to begin without a committed offset: earliest or latest."""
+        """Create the consumer. `reset` says where to begin without a committed offset: earliest or latest."""
         self._servers = servers
         needed = {"group.id": group, "enable.auto.offset.store": False, "enable.partition.eof": True}
         self._consumer = clients.consumer(servers, {"enable.auto.commit": True, "auto.offset.reset": reset}, needed)
@@ -34,7 +34,10 @@ class Member:
     def follow(
         self, topics: Sequence[str], ends: Mapping[TopicPartition, int] | None = None, quiet_s: float | None = None
     ) -> Iterator[Message]:
-        """Records until the member's partitions reach `ends`, or none arrives for `quiet_s`. Call `done` for each."""
+        """Subscribe, and yield records until the member's partitions reach `ends`, or none arrives for `quiet_s`.
+
+        Call `done` for each.
+        """
         with clients.translated(self._servers):
             self._consumer.subscribe(list(topics), on_assign=self._on_assign, on_revoke=self._on_revoke)
             last_s = time.monotonic()
@@ -52,7 +55,7 @@ class Member:
         return self._unread == set()
 
     def done(self, message: Message) -> None:
-        """The group continues behind this record."""
+        """Store this record as processed, so that the group's next commit is past it."""
         self._store(message=message)
 
     def _on_assign(self, _consumer: object, partitions: Sequence[confluent_kafka.TopicPartition]) -> None:
@@ -62,6 +65,7 @@ class Member:
         self._unread = (self._unread or set()) - {TopicPartition(one.topic, one.partition) for one in partitions} or None
 
     def _is_wanted(self, message: Message, ends: Mapping[TopicPartition, int] | None) -> bool:
+        """Return whether a polled message is a record before `ends`, and note the partitions that have reached their end."""
         error = message.error()
         if error is not None and error.code() != KafkaError._PARTITION_EOF:
             raise KafkaException(error)

@@ -15,11 +15,14 @@ from .letters import LEADER_EPOCH, Letter, Place
 from .positions import Span
 from .reading import Reader, low_memory_settings
 
-Sources = dict[Place, tuple[TopicPartition, int]]  # by the place of the letter
+Sources = dict[Place, tuple[TopicPartition, int]]  # by the partition and offset of the dead-letter record
 
 
 def existing(admin: Admin, letters: Sequence[Letter]) -> Sources:
-    """The originals that their topics still have. Only those of compacted topics are read. Raises AdminError."""
+    """Return the location of each dead-letter record's original, if it still exists. Raises AdminError.
+
+    Only originals in compacted topics are read to find that out.
+    """
     sources = _in_logs(admin, letters)
     compacted = {topic for topic in {one.topic for one, _ in sources.values()} if _is_compacted(admin, topic)}
     doubtful = {place: source for place, source in sources.items() if source[0].topic in compacted}
@@ -28,7 +31,7 @@ def existing(admin: Admin, letters: Sequence[Letter]) -> Sources:
 
 
 def with_records(admin: Admin, letters: Sequence[Letter]) -> list[Letter]:
-    """Letters that only name their record get it from its topic. Raises AdminError if it is not there any more."""
+    """Fetch the original of each dead-letter record that only refers to it. Raises AdminError if an original no longer exists."""
     naming = [letter for letter in letters if not letter.has_record]
     found = _read(admin, _in_logs(admin, naming))
     for letter in naming:
@@ -42,6 +45,7 @@ def with_records(admin: Admin, letters: Sequence[Letter]) -> list[Letter]:
 
 
 def _in_logs(admin: Admin, letters: Sequence[Letter]) -> Sources:
+    """Return the locations of the originals whose offsets are still in their logs, and were not reused by other records."""
     by_history = defaultdict[tuple[TopicPartition, str, int | None], dict[Place, int]](dict)
     for letter in letters:
         if (source := letter.source) is not None:
@@ -55,7 +59,7 @@ def _in_logs(admin: Admin, letters: Sequence[Letter]) -> Sources:
 
 
 def _kept(admin: Admin, place: TopicPartition, position: StoredPosition) -> range:
-    """The offsets before a position that still belong to the same records."""
+    """Return the offsets before `position` that are still in the log, and were not reused after a loss."""
     error = partly(lambda: resume(admin, place.topic, {place.partition: position}))[1].get(place.partition)
     if error is not None and not isinstance(error, Diverged):
         raise error
@@ -70,6 +74,7 @@ def _is_compacted(admin: Admin, topic: str) -> bool:
 
 
 def _read(admin: Admin, sources: Sources) -> dict[Place, Message]:
+    """Read the originals at these locations. Those that compaction has removed are missing from the result."""
     if not sources:
         return {}
     with Reader(admin.servers, low_memory_settings(admin.servers)) as reader:

@@ -1,5 +1,8 @@
 """One page of the records of several partitions, forwards or backwards.
 
+Example: partition A has records with the times 1, 5, 6, and B with 2, 3, 9. The first page of three records is A:0, B:0, B:1. Its
+ranges end at A:1 and B:2, where the next page begins.
+
 The partitions are merged by time, but each stays in the order of its offsets. So a page has one range of offsets from each, and
 pages follow each other without gaps or duplicates, whatever the times are. A first pass finds these ranges and keeps no content.
 """
@@ -26,22 +29,28 @@ Entry = tuple[int, TopicPartition, int]  # the time, the partition and the offse
 
 @dataclass(frozen=True, slots=True)
 class Page:
-    """`order` has the records in the direction of reading. `spans` has the range of each partition, which may be empty."""
+    """The offsets of one page of records.
+
+    `order` lists the records in the direction of reading. `spans` has the range of each partition, which may be empty.
+    """
 
     order: list[tuple[TopicPartition, int]]
     spans: dict[TopicPartition, Span]
 
     def read(self, reader: Reader) -> Iterator[Message]:
-        """The records, in any order."""
+        """Read the records of this page, in no particular order across partitions."""
         return (message for batch in reader.batches(self.spans, QUIET_S) for message in batch)
 
 
 def find_page(reader: Reader, wanted: Mapping[TopicPartition, Span], count: int, *, is_backward: bool) -> Page:
-    """The first `count` records of the spans, or the last ones. Raises AdminError."""
+    """Find the page with the first `count` records of the spans, or with the last ones if `is_backward` is set.
+
+    Raises AdminError.
+    """
     known: dict[TopicPartition, list[Entry]] = {place: [] for place in wanted}
     unread, chosen, taken = dict(wanted), list[Entry](), dict[TopicPartition, int]()
     window, deadline_s = min(count + 1, 4 + 2 * count // max(1, len(wanted))), time.monotonic() + SECONDS_MAX
-    # A partition may have more records for the page as long as all its known ones are on it.
+    # A partition may have more records for the page as long as all its entries so far are on it.
     while short := [place for place, span in unread.items() if span.count and taken.get(place, 0) == len(known[place]) < count]:
         windows = {}
         for place in short:
@@ -64,7 +73,7 @@ def find_page(reader: Reader, wanted: Mapping[TopicPartition, Span], count: int,
 
 
 def split(span: Span, count: int, *, is_backward: bool) -> tuple[Span, Span]:
-    """The first or the last offsets of a span, and the others."""
+    """Split a span into its first `count` offsets (the last ones if `is_backward` is set) and the rest."""
     if is_backward:
         middle = max(span.start, span.end - count)
         return Span(middle, span.end), Span(span.start, middle)
@@ -75,7 +84,7 @@ def split(span: Span, count: int, *, is_backward: bool) -> tuple[Span, Span]:
 def _entries(
     reader: Reader, windows: Mapping[TopicPartition, Span], count: int, is_backward: bool, deadline_s: float
 ) -> dict[TopicPartition, list[Entry]]:
-    """At most `count` of each partition, in the direction of reading."""
+    """Read the windows, and return time, partition and offset of up to `count` records of each, in the direction of reading."""
     found = {place: deque[Entry](maxlen=count) for place in windows}
     for batch in reader.batches(windows, QUIET_S):
         if time.monotonic() > deadline_s:

@@ -1,4 +1,4 @@
-"""How producers choose the partition of a key, and which of them has placed some keys."""
+"""The partitioners of common Kafka clients, and the detection of which one has placed a set of keys."""
 
 import struct
 import zlib
@@ -10,7 +10,7 @@ Placed = tuple[bytes, int]  # a key and its partition
 
 
 def murmur2(key: bytes) -> int:
-    """The hash of the Java client, without its sign bit."""
+    """Return the murmur2 hash of a key as the Java client computes it, without the sign bit."""
     factor, whole = 0x5BD1E995, len(key) & ~3
     value = 0x9747B28C ^ len(key)
     for (word,) in struct.iter_unpack("<I", key[:whole]):
@@ -23,7 +23,7 @@ def murmur2(key: bytes) -> int:
 
 
 def fnv1a(key: bytes) -> int:
-    """The hash of sarama: the absolute value of FNV-1a as a signed number."""
+    """Return the hash of a key as sarama computes it: the absolute value of FNV-1a as a signed number."""
     value = 0x811C9DC5
     for byte in key:
         value = (value ^ byte) * 0x01000193 & MASK
@@ -32,7 +32,10 @@ def fnv1a(key: bytes) -> int:
 
 @dataclass(frozen=True, slots=True)
 class Partitioner:
-    """`setting` is its name in librdkafka. `clients` use it by default."""
+    """A hash function by which producers map keys to partitions.
+
+    `setting` is its name in librdkafka. `clients` use it by default.
+    """
 
     name: str
     setting: str
@@ -43,7 +46,7 @@ class Partitioner:
         return self.hash(key) % partitions
 
     def share(self, placed: Collection[Placed], partitions: int) -> float:
-        """The part of the keys that are where this partitioner puts them."""
+        """Return the fraction of the keys that are in the partition that this partitioner would choose."""
         return sum(self.partition(key, partitions) == number for key, number in placed) / len(placed) if placed else 1.0
 
     def __str__(self) -> str:
@@ -57,7 +60,7 @@ PARTITIONERS = {one.name: one for one in (MURMUR2, CRC32, FNV1A)}
 
 
 def followed(placed: Collection[Placed], partitions: int) -> Partitioner | None:
-    """The first partitioner that explains all of these keys."""
+    """Return the first known partitioner that maps all these keys to their partitions, or None."""
     for one in PARTITIONERS.values():
         if all(one.partition(key, partitions) == number for key, number in placed):
             return one
@@ -65,5 +68,5 @@ def followed(placed: Collection[Placed], partitions: int) -> Partitioner | None:
 
 
 def is_evident(keys: int, partitions: int, odds: int) -> bool:
-    """Whether so many keys follow a partitioner by chance less often than once in `odds` cases."""
+    """Return whether `keys` keys would all match a partitioner by chance at most once in `odds` cases."""
     return bool(partitions ** min(keys, 64) >= odds)

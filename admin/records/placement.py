@@ -1,4 +1,6 @@
-"""The partitions of new records, so that a key stays in the partition that has its earlier records.
+"""Chooses the partitions of new records, so that a key stays in the partition that has its earlier records.
+
+The rules, by precedence:
 
 1. the partition or the partitioner that the caller has chosen
 2. the partition that an exported record names, unless its topic had another number of partitions
@@ -29,7 +31,10 @@ SIZE_MAX = 1_000  # partitions of an exported topic that are tried
 
 
 class Placement:
-    """For the records of one run. `partitioner` is what the producer needs; `partitions` is called for each record."""
+    """Chooses the partitions for the records of one produce run.
+
+    Configure the producer with `partitioner`, and call `partitions` for each record.
+    """
 
     def __init__(self, topic: Topic | None, chosen: Partitioner | None, notify: Callable[[str], None]) -> None:
         """`topic` is None if the first record will create it."""
@@ -42,7 +47,7 @@ class Placement:
         self.partitioner = chosen or MURMUR2
 
     def partitions(self, record: Record) -> Sequence[int]:
-        """One partition, or BY_KEY. A tombstone can have several."""
+        """Return the partition to send a record to, or BY_KEY to let the producer choose. A tombstone can have several."""
         self._is_whole &= record.value is None  # the sample lacks the records of this run
         if record.partition is not None and not self._is_chosen:
             if self._keeps and record.partition < self._size:
@@ -54,7 +59,10 @@ class Placement:
         return (BY_KEY,)
 
     def study_export(self, admin: Admin, first: Sequence[Record]) -> bool:
-        """Decide from the first records of an input whether the partitions that they name are kept."""
+        """Decide from the first records of an input whether to keep the partitions that they name.
+
+        Returns True if the partitions are kept, and all these records name one.
+        """
         named = [(one.key, one.partition) for one in first if one.partition is not None]
         if not (named and self._keeps and self._topic):
             return False
@@ -70,7 +78,10 @@ class Placement:
         return self._keeps and len(named) == len(first)
 
     def study_topic(self, admin: Admin, *, for_tombstones: bool) -> None:
-        """Read some keys of the topic, and follow their partitioner. It needs the permission to read, or else does nothing."""
+        """Sample the keys of the topic, and adopt the partitioner that they follow unless the caller has chosen one.
+
+        Without permission to read the topic, the partitioner stays as it is.
+        """
         if self._topic is None or self._size == 1:
             return
         try:
@@ -84,6 +95,7 @@ class Placement:
             self._judge(self._topic.name, placed[:: len(placed) // 5_000 + 1], for_tombstones=for_tombstones)
 
     def _judge(self, topic: str, placed: Sequence[Placed], *, for_tombstones: bool) -> None:
+        """Switch to the partitioner that best explains the sampled keys, or warn the user about the mismatch."""
         shares = {one: one.share(placed, self._size) for one in (self.partitioner, *PARTITIONERS.values())}
         best = max(shares, key=shares.__getitem__)
         if shares[self.partitioner] >= SHARE_MIN:
@@ -100,7 +112,7 @@ class Placement:
             self._notify(f"the keys in {topic} follow no single partitioner: tombstones may miss them; see --partition")
 
     def _sample(self, admin: Admin, topic: Topic, count: int) -> None:
-        """The first and the last records of each partition."""
+        """Collect the keys of about `count` records, from the start and the end of each partition."""
         logs, half = spans(admin, topic.places()), max(2, count // (2 * self._size))
         self._is_whole = sum(log.count for log in logs.values()) <= count
         heads = {place: Span(log.start, min(log.end, log.start + half)) for place, log in logs.items()}
@@ -120,12 +132,14 @@ class Placement:
                         return
 
     def _say_moved(self, reason: str) -> None:
+        """Notify the user, once, that records are placed by key instead of in the partitions that the input names."""
         if not self._has_said:
             self._has_said = True
             self._notify(f"records get their partitions by their keys: {reason if self._topic else 'the topic is new'}")
 
 
 def _size_of(admin: Admin, name: str | None) -> int | None:
+    """Return the number of partitions of a topic, or None if it cannot be described."""
     try:
         topic = admin.topics.find(name) if name else None
     except AdminError:
@@ -134,7 +148,10 @@ def _size_of(admin: Admin, name: str | None) -> int | None:
 
 
 def _likely_size(placed: set[Placed], least: int) -> int | None:
-    """The number of partitions with which a partitioner explains these keys; None if there is none, or too few keys."""
+    """Guess the partition count of an exported topic: the smallest, from `least` on, with which a partitioner explains the keys.
+
+    Returns None if there is none, or if there are too few keys.
+    """
     for size in range(max(2, least), SIZE_MAX + 1):
         if is_evident(len(placed), size, 3 * ODDS * size * size) and followed(placed, size):
             return size

@@ -1,4 +1,4 @@
-"""Positions in a partition as people write them, and their offsets."""
+"""Parses positions in a partition as users write them, and resolves them to offsets."""
 
 import contextlib
 import datetime
@@ -32,28 +32,31 @@ class Latest:
 
 @dataclass(frozen=True, slots=True)
 class Exactly:
-    """One offset."""
+    """The position at one given offset."""
 
     offset: int
 
 
 @dataclass(frozen=True, slots=True)
 class Shift:
-    """So many offsets behind the start, or before the end if it is negative. For a group: from its committed offset."""
+    """The position `count` offsets after the start of the log, or before its end if `count` is negative.
+
+    For a group: from its committed offset.
+    """
 
     count: int
 
 
 @dataclass(frozen=True, slots=True)
 class At:
-    """The first record that is not older than this Unix time in milliseconds."""
+    """The position of the first record that is not older than this Unix time in milliseconds."""
 
     timestamp_ms: int
 
 
 @dataclass(frozen=True, slots=True)
 class Ago:
-    """The first record that is not older than so many seconds before now."""
+    """The position of the first record that is at most `seconds` old."""
 
     seconds: float
 
@@ -68,7 +71,10 @@ EARLIEST, LATEST = Earliest(), Latest()
 
 @dataclass(frozen=True, slots=True)
 class Span:
-    """Offsets of one partition, without `end`. `epoch` is that of the leader that wrote the record before `start`, if known."""
+    """A range of offsets in one partition, from `start` to before `end`.
+
+    `epoch` is the leader epoch of the record before `start`, if it is known.
+    """
 
     start: int
     end: int
@@ -87,7 +93,10 @@ def _seconds(moment: datetime.datetime) -> float:
 
 
 def goal(text: str) -> Goal:
-    """`earliest` (or `beginning`), `latest` (or `end`), an offset, +N or -N, an age (2h), a time in ISO 8601."""
+    """Parse a position in a partition. Raises InvalidInput.
+
+    It is `earliest` (or `beginning`), `latest` (or `end`), an offset, +N or -N, an age such as 2h, or a time in ISO 8601.
+    """
     words: dict[str, Goal] = {"earliest": EARLIEST, "beginning": EARLIEST, "latest": LATEST, "end": LATEST}
     if text in words:
         return words[text]
@@ -109,7 +118,10 @@ def goal(text: str) -> Goal:
 def spans(
     admin: Admin, places: Iterable[TopicPartition], start: Goal = EARLIEST, end: Goal = LATEST, *, committed: bool = True
 ) -> dict[TopicPartition, Span]:
-    """The offsets between two positions, never outside the log. With `committed`, an open transaction ends the log."""
+    """Return the range of offsets between two positions for each partition, limited to what its log has.
+
+    With `committed`, the log ends at its first open transaction.
+    """
     logs = admin.topics.watermarks(places, committed=committed)
     starts, ends = _offsets(admin, logs, start), _offsets(admin, logs, end)
     return {place: Span(starts[place], max(starts[place], ends[place])) for place in logs}
@@ -118,7 +130,10 @@ def spans(
 def open_spans(
     admin: Admin, places: Iterable[TopicPartition], start: Goal, *, committed: bool = True
 ) -> dict[TopicPartition, Span]:
-    """From a position on, with all future records. From the start or the end, partitions without a leader are waited for."""
+    """Return for each partition an endless span that begins at `start` and includes all future records.
+
+    If `start` is the start or the end of the log, the reader resolves it, and waits for partitions without a leader.
+    """
     if start in (EARLIEST, LATEST):
         return dict.fromkeys(places, Span(START if start == EARLIEST else END, ENDLESS))
     committed &= not isinstance(start, Exactly)  # an offset within an open transaction is waited for
@@ -126,6 +141,7 @@ def open_spans(
 
 
 def _offsets(admin: Admin, logs: Mapping[TopicPartition, Watermarks], wanted: Goal) -> dict[TopicPartition, int]:
+    """Resolve a position to an offset in each partition, clamped to the bounds of its log."""
     found: Mapping[TopicPartition, int | None]
     match wanted:
         case Earliest():

@@ -40,7 +40,10 @@ Place = Callable[[Record], Iterable[int]]
 
 @dataclass(frozen=True, slots=True)
 class Sending:
-    """How records are sent. `rate` is in records per second. Without a partition and a partitioner, see placement.py."""
+    """The topic and the producer options with which records are sent.
+
+    `rate` is in records per second. Without a partition and a partitioner, see placement.py.
+    """
 
     topic: str
     partition: int | None = None
@@ -53,7 +56,10 @@ class Sending:
 
 @dataclass(frozen=True, slots=True)
 class Outcome:
-    """`problems` is empty if the whole input is stored."""
+    """The result of sending an input: the numbers of acknowledged and failed records.
+
+    `problems` is empty if the whole input is stored.
+    """
 
     acknowledged: int
     failed: int
@@ -70,7 +76,7 @@ def send(
     on_stored: Callable[[Receipt], None] | None = None,
     has_more: Callable[[], bool] = lambda: True,
 ) -> Outcome:
-    """Send everything, or what is before a piece that cannot be sent, and wait for the responses. Raises AdminError.
+    """Send the pieces as records, up to the first that cannot be sent, and wait for the responses. Raises AdminError.
 
     `has_more` says whether the next piece can be read without a long wait.
     """
@@ -109,7 +115,7 @@ def send_one(admin: Admin, sending: Sending, record: Record, notify: Callable[[s
 
 
 def failure_of(admin: Admin, topic: str, delivery: Delivery, consequence: str) -> AdminError:
-    """Why records have failed, with the code of the cluster's refusal."""
+    """Return the error that explains why records of a delivery have failed, with the cluster's error code if there is one."""
     message, error = f"{consequence}: {_reason(admin, topic, delivery)}", delivery.first_error
     if error is None or error.code() < 0:
         return Unavailable(message)
@@ -127,7 +133,10 @@ def prepare(
     notify: Callable[[str], None],
     on_stored: Callable[[Receipt], None] | None = None,
 ) -> tuple[Delivery, Place]:
-    """A producer, and the partitions of each record, both chosen by the first records. The caller finishes the Delivery."""
+    """Create a `Delivery` with its producer, and a function that returns the partitions of each record.
+
+    The partitioner is chosen from the `first` records. The caller must finish the delivery.
+    """
     tuned = dict(admin.servers.tuning).get("partitioner", "").removesuffix("_random")
     chosen = sending.partitioner or next((one for one in PARTITIONERS.values() if one.setting == f"{tuned}_random"), None)
     placement = Placement(topic, chosen or (PARTITIONERS["murmur2"] if tuned else None), notify)
@@ -144,7 +153,10 @@ def prepare(
 
 
 def send_all(items: Iterable[Item], place: Place, delivery: Delivery, notify: Callable[[str], None]) -> str:
-    """Returns what is wrong with the first piece that cannot be sent. Also after an interruption, responses are awaited."""
+    """Send all items, wait for the responses, and return the problem of the first piece that cannot be sent, or "".
+
+    Responses are also awaited, briefly, after an interruption.
+    """
     problem = ""
     try:
         try:
@@ -184,7 +196,10 @@ def _items(pieces: Iterable[Piece], read: Read) -> Iterator[Item]:
 
 
 def _looked_ahead(items: Iterator[Item], has_more: Callable[[], bool]) -> tuple[list[Record], Iterator[Item]]:
-    """The first records, and all items. An error among the first ones is raised in its turn."""
+    """Read ahead, and return the first records together with an iterator over all items.
+
+    An error while reading ahead is raised only when the iterator reaches it.
+    """
     first: list[Item] = []
     size, deadline = 0, None
     try:
@@ -200,11 +215,13 @@ def _looked_ahead(items: Iterator[Item], has_more: Callable[[], bool]) -> tuple[
 
 
 def _raising(error: AdminError) -> Iterator[Item]:
+    """Return an iterator that raises `error` at its first step."""
     yield from ()
     raise error
 
 
 def _paced(items: Iterable[Item], rate: float | None) -> Iterator[Item]:
+    """Yield the items at no more than `rate` per second, or without a delay if it is None."""
     start_s = time.monotonic()
     for count, item in enumerate(items):
         if rate is not None:
@@ -247,7 +264,7 @@ def _warn_of_ignored_delays(admin: Admin, topic: str, delivery: Delivery, notify
 
 
 def _hindrance(admin: Admin, topic: str) -> str | None:
-    """Why the topic cannot take records, as far as the quorum and its replicas show it."""
+    """Return why the topic cannot take records, as far as the quorum and its replicas show it, or None."""
     if reason := clients.complaint(admin.servers):
         return reason
     try:
@@ -263,6 +280,7 @@ def _hindrance(admin: Admin, topic: str) -> str | None:
 
 
 def _reason(admin: Admin, topic: str, delivery: Delivery) -> str:
+    """Explain the first failure of a delivery to the user, with advice for common causes."""
     if (error := delivery.first_error) is None:
         return "no answer in time"
     if error.code() == KafkaError.MSG_SIZE_TOO_LARGE and delivery.first_failed is not None:

@@ -48,7 +48,7 @@ _error, _topic, _number = map(methodcaller, ("error", "topic", "partition"))
 
 
 class Batching(NamedTuple):
-    """The limits of one poll. With `lingers`, it waits for more records after the first one."""
+    """The limits of one poll of a `Reader`. With `lingers`, it waits for more records after the first one."""
 
     records_max: int = BATCH_MAX
     bytes_max: int = 2 << 20
@@ -108,18 +108,21 @@ class Reader:
 
     @property
     def is_complete(self) -> bool:
-        """Whether the last pass has reached all its ends."""
+        """Whether the current pass has reached the end of each of its spans."""
         return not self._ends
 
     def span_of(self, partition: TopicPartition) -> Span:
-        """Request the offsets that this reader can read now. With an `Admin`, `spans` does so for many partitions at once."""
+        """Request the range of offsets that this reader can read now in a partition.
+
+        With an `Admin`, `spans` does so for many partitions at once.
+        """
         with clients.translated(self._servers):
             return Span(*self._consumer.get_watermark_offsets(confluent_kafka.TopicPartition(*partition), QUIET_S))
 
     # --- a whole pass
 
     def read(self, wanted: Mapping[TopicPartition, Span], quiet_s: float = QUIET_S) -> Iterator[Message]:
-        """All records of the spans, those of one partition in order. Raises Unavailable if none arrives for `quiet_s`."""
+        """Yield all records of the spans, in order within each partition. Raises Unavailable if none arrives for `quiet_s`."""
         return (message for batch in self.batches(wanted, quiet_s) for message in batch)
 
     def batches(
@@ -128,7 +131,7 @@ class Reader:
         quiet_s: float | None = QUIET_S,
         skip: Callable[[Gap], int] | None = None,
     ) -> Iterator[list[Message]]:
-        """As `read`, but in lists of a limited size. While nothing arrives, an empty list follows each poll.
+        """Yield all records of the spans in lists of a limited size. While nothing arrives, an empty list follows each poll.
 
         `skip` returns the offset at which a partition continues after a gap. Without it, a gap is an error.
         """
@@ -140,12 +143,13 @@ class Reader:
     def follow(
         self, wanted: Mapping[TopicPartition, Span], quiet_s: float | None = None, skip: Callable[[Gap], int] | None = None
     ) -> Iterator[Message]:
-        """As `read`, but silence only ends the pass. A span can end at ENDLESS."""
+        """Yield the records of the spans, and stop without an error if none arrives for `quiet_s`. A span can end at ENDLESS."""
         return (message for batch in self._pass(wanted, quiet_s, skip) for message in batch)
 
     def _pass(
         self, wanted: Mapping[TopicPartition, Span], quiet_s: float | None, skip: Callable[[Gap], int] | None
     ) -> Iterator[list[Message]]:
+        """Assign the spans, and yield the records of each poll until all are complete, or none arrives for `quiet_s`."""
         self.assign(wanted)
         last_s = time.monotonic()
         while self._ends and not self._is_idle(last_s, quiet_s):
@@ -159,6 +163,7 @@ class Reader:
         return quiet_s is not None and time.monotonic() - since_s > quiet_s
 
     def _skip(self, gap: Gap, skip: Callable[[Gap], int] | None) -> None:
+        """Continue a partition after a gap at the offset that `skip` returns, or raise the gap's error."""
         with clients.translated(self._servers):
             if skip is None or gap.is_unknown:
                 raise KafkaException(gap.error)
@@ -187,7 +192,10 @@ class Reader:
                 self._consumer.incremental_unassign([confluent_kafka.TopicPartition(*partition)])
 
     def poll(self) -> Polled:
-        """Take the next records. After a gap, the position of its partition stays correct."""
+        """Fetch the next records, and return them with the new positions and any gaps.
+
+        After a gap, the position of its partition stays correct.
+        """
         with clients.translated(self._servers):
             records = self._take()
             if events := list(filter(_error, records)):
@@ -259,6 +267,7 @@ class Reader:
 
 
 def _last_records(records: list[Message]) -> dict[TopicPartition, Message]:
+    """Return the last record of each partition in the list."""
     names: Iterable[object] = map(_number, records)
     if len(set(map(_topic, records))) > 1:  # pairs take twice as long
         names = zip(map(_topic, records), names, strict=True)
@@ -266,18 +275,21 @@ def _last_records(records: list[Message]) -> dict[TopicPartition, Message]:
 
 
 def low_memory_settings(servers: Servers) -> dict[str, Any]:
-    """Settings for a Reader with little memory. By default, librdkafka prefetches 64 MB, and 50 MB more from each node."""
+    """Return settings for a `Reader` that uses little memory.
+
+    By default, librdkafka prefetches 64 MB, and 50 MB more from each node.
+    """
     sizes = dict.fromkeys(("fetch.max.bytes", "message.max.bytes"), FETCH_BYTES)  # the second must not exceed the first
     return SMALL_QUEUE | ({} if sizes.keys() & dict(servers.tuning) else sizes)
 
 
 def partition_of(message: Message) -> TopicPartition:
-    """The topic and the partition of a record."""
+    """Return the topic and the partition of a record."""
     return TopicPartition(message.topic() or "", message.partition() or 0)
 
 
 def reads_committed(servers: Servers) -> bool:
-    """Whether an open transaction ends the log for the consumers of this cluster."""
+    """Return whether consumers with these settings read only committed records, and so stop at an open transaction."""
     return dict(servers.tuning).get("isolation.level", "").lower() != "read_uncommitted"
 
 

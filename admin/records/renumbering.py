@@ -1,4 +1,4 @@
-"""Translates what points into a topic whose records get new offsets: the notes of replays, and the ends of growths in order."""
+"""Translates references to offsets when records are copied to new offsets: replay notes, and the setting of ordered growth."""
 
 from array import array
 from bisect import bisect_right
@@ -17,13 +17,18 @@ Translate = Callable[[int, int], int]
 
 
 class Numbering:
-    """The new offsets of the records of one partition, which are written in order from `end` on. Only gaps take memory."""
+    """Maps the old offsets of one partition to the consecutive new offsets that its records get from `end` on.
+
+    Example: with `end` 10, the old offsets 3, 4, 8 become 10, 11, 12. The missing offset 6 translates to 12, that of the next
+    record, and 9 to the new end, 13. Only gaps take memory.
+    """
 
     def __init__(self, end: int = 0) -> None:
         self._olds, self._news = array("q", [0]), array("q", [end])  # where each run of adjacent offsets begins
         self._old_end, self._end = 0, end
 
     def add(self, offsets: Iterable[int]) -> None:
+        """Assign the next new offsets to the records at these old offsets, which must be ascending."""
         for offset in offsets:
             if offset != self._old_end:
                 self._olds.append(offset)
@@ -31,13 +36,17 @@ class Numbering:
             self._old_end, self._end = offset + 1, self._end + 1
 
     def translate(self, offset: int) -> int:
+        """Return the new offset of the first record at or after an old offset, or else the new end."""
         after = bisect_right(self._olds, offset)
         end = self._news[after] if after < len(self._news) else self._end
         return min(end, self._news[after - 1] + offset - self._olds[after - 1])
 
 
 def with_translated_notes(block: Block, translate: Translate) -> Block:
-    """The notes of replays name the same dead-letter records as before, except those that are not copied."""
+    """Return the block with new offsets in its notes about replayed dead-letter records.
+
+    Offsets that are not copied are dropped.
+    """
     if None not in block.values:
         return block
     headers = [
@@ -50,12 +59,16 @@ def with_translated_notes(block: Block, translate: Translate) -> Block:
 
 
 def _note(text: bytes, partition: int, translate: Translate) -> bytes:
+    """Translate a note's comma-separated offsets, and drop those whose records are not copied."""
     offsets = (int(word) for word in text.split(b",") if word.isdigit() and len(word) < 20)
     return b",".join(b"%d" % new for old in offsets if (new := translate(partition, old)) < translate(partition, old + 1))
 
 
 def translated_growth(text: str, partitions: int, translate: Translate) -> str:
-    """The setting for the new topic. An open step ends behind the copied records: later producers know all partitions."""
+    """Return the ordered-growth setting with its offsets translated for the new topic.
+
+    An open step ends after the copied records, because later producers know all partitions.
+    """
     return steps_text(
         replace(step, ends=tuple(translate(parent, end) for parent, end in enumerate(step.ends or [BEYOND_ALL] * step.before)))
         for step in parse_steps(text)

@@ -25,10 +25,13 @@ TIMEOUT_S = 60.0
 
 
 class Replay:
-    """The producer of one replay. Create it before the letters are read: then no other replay of the topic goes on."""
+    """Replays or discards the records of one dead-letter topic, with a transactional producer.
+
+    Create it before reading the records: its creation fences any other replay of the topic.
+    """
 
     def __init__(self, admin: Admin, topic: str) -> None:
-        """Raises AdminError."""
+        """Start the transactional producer. Raises AdminError."""
         self._admin, self._topic = admin, topic
         self._error: KafkaError | None = None
         admin.topics.describe(topic)
@@ -52,14 +55,20 @@ class Replay:
         self._id, self._producer, self._compression, self._error = name, producer, compression, None
 
     def send(self, letters: Iterable[Letter], target: Callable[[Letter], Target]) -> int:
-        """The number of letters. Raises AdminError. Transactions that succeeded before remain."""
+        """Replay dead-letter records to the topics that `target` chooses, and return their number.
+
+        Raises AdminError. Transactions that were committed before the error remain.
+        """
         router = Router(self._admin, target)
         count = self.send_routed(letters, router)
         router.check(count)
         return count
 
     def send_routed(self, letters: Iterable[Letter], router: Router) -> int:
-        """As `send`, for a replay in several steps. After the last one, call `router.check`."""
+        """Replay one part of the dead-letter records as `router` decides, and return their number.
+
+        After the last part, call `router.check`.
+        """
         count = 0
         for redeliveries, copies in map(router.route, in_batches(letters)):
             for request, offsets in sorted(redeliveries.items()):
@@ -74,13 +83,17 @@ class Replay:
         return count
 
     def discard(self, places: Sequence[Place]) -> int:
-        """Stop listing and replaying these letters, and return their number. Raises AdminError."""
+        """Discard these dead-letter records, so that they are no longer listed or replayed, and return their number.
+
+        Raises AdminError.
+        """
         for start in range(0, len(places), COUNT_MAX):
             with self._noting(places[start : start + COUNT_MAX], (DISCARDED, b"true")):
                 pass
         return len(places)
 
     def _append(self, copies: Sequence[tuple[Letter, Target]]) -> None:
+        """Write the copies and their notes in one transaction. If one is too large, try again with zstd."""
         try:
             with self._noting(letter.place for letter, _ in copies):
                 for letter, (topic, headers) in copies:
@@ -93,7 +106,10 @@ class Replay:
 
     @contextmanager
     def _noting(self, places: Iterable[Place], *more: Header) -> Iterator[None]:
-        """A transaction with the notes about these letters. They come first, so that nothing is replayed if they are refused."""
+        """Run the `with` block in a transaction that notes these dead-letter records as replayed.
+
+        The notes are written first, so that nothing is replayed if they are refused.
+        """
         by_partition = defaultdict(list)
         for partition, offset in places:
             by_partition[partition].append(b"%d" % offset)
@@ -133,7 +149,10 @@ class Replay:
             self._error = error
 
     def _partition_of(self, letter: Letter, topic: str) -> int:
-        """That of the record, so that the records of a key stay together. Raises NotFound if the topic does not exist."""
+        """Return the partition for a copy: that of the original if possible, so that the records of a key stay together.
+
+        Raises NotFound if the topic does not exist.
+        """
         if topic not in self._partitions:
             self._partitions[topic] = len(self._admin.topics.describe(topic).partitions)
         partition, count = letter.number(PARTITION), self._partitions[topic]

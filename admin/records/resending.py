@@ -21,7 +21,10 @@ TIMEOUT_S = 60.0
 def resend(
     admin: Admin, batches: Iterable[Sequence[Message]], target: str, *, keeps_times: bool, notify: Callable[[str], None]
 ) -> Generator[int, None, None]:
-    """Yields the number of acknowledged records, again and again. Partitions are chosen as in placement.py. Raises AdminError."""
+    """Send the records to the topic `target`, and repeatedly yield how many are acknowledged so far.
+
+    Partitions are chosen as in placement.py. Raises AdminError.
+    """
     topic = admin.topics.describe(target)
     delivery: Delivery | None = None
     place: Place
@@ -63,7 +66,10 @@ def _send(delivery: Delivery, place: Place, records: Iterable[Record]) -> None:
 
 
 def _settled(admin: Admin, target: str, delivery: Delivery) -> Iterator[int]:
-    """librdkafka gives a record up after TIMEOUT_S, so the wait ends."""
+    """Wait for all responses while yielding the acknowledged count, and raise AdminError if a record has failed.
+
+    The wait ends because librdkafka gives up on a record after TIMEOUT_S.
+    """
     while delivery.waiting:
         delivery.wait(STEP_S)
         yield delivery.acknowledged

@@ -28,7 +28,7 @@ from .letters import ATTEMPTS, GROUP, OFFSET, PARTITION, REPLAYS, TIMESTAMP, TOP
 from .lines import Header
 from .originals import existing
 
-COUNT_MAX = 500  # letters in one transaction or request
+COUNT_MAX = 500  # dead-letter records in one transaction or request
 NEAR_EXPIRY_MS = 24 * 3600 * 1000  # or half of the retention, if that is less
 KEPT = {TOPIC, PARTITION, OFFSET, TIMESTAMP, GROUP}  # so that the handler receives the record as it was
 
@@ -36,7 +36,10 @@ Target = tuple[str, Sequence[Header]]
 
 
 class Redelivery(NamedTuple):
-    """One request to a leader. The order of the fields sorts the earlier replays of a record first."""
+    """Identifies one request to a partition's leader to deliver records to a share group again.
+
+    The order of the fields sorts the earlier replays of a record first.
+    """
 
     number: int
     group: str
@@ -44,14 +47,16 @@ class Redelivery(NamedTuple):
 
 
 class Routes(NamedTuple):
+    """Dead-letter records divided by how they are replayed: by redelivery of the original, or as a copy."""
+
     redeliveries: dict[Redelivery, dict[Place, int]]  # the offset of each letter's original
     copies: list[Letter]
 
 
 def to_group(letter: Letter) -> Target:
-    """The first retry topic of the group: no other group receives the record again. Raises InvalidInput.
+    """Return the topic and headers that replay a dead-letter record to its group alone: the group's first retry topic.
 
-    A share group has no such topic. With this target, a `Router` chooses a redelivery for its letters.
+    Raises InvalidInput. A share group has no such topic: with this target, a `Router` chooses a redelivery for its records.
     """
     group, source = letter.causes.get(GROUP), letter.causes.get(TOPIC)
     if not group or not source or ATTEMPTS not in letter.causes or letter.is_of_share_group:
@@ -64,7 +69,7 @@ def to_group(letter: Letter) -> Target:
 
 
 def to_source(letter: Letter) -> Target:
-    """The topic from which the record came. Raises InvalidInput."""
+    """Return the topic and headers that replay a dead-letter record to the topic from which it came. Raises InvalidInput."""
     source = letter.causes.get(TOPIC)
     if not source:
         raise InvalidInput(
@@ -74,6 +79,7 @@ def to_source(letter: Letter) -> Target:
 
 
 def _own_headers(letter: Letter) -> list[Header]:
+    """Return the record's headers without those that describe the cause of its failure."""
     found = headers_of(letter.record) or ()
     return [(name, value) for name, value in found if not is_cause(name)]
 
@@ -85,7 +91,10 @@ def in_batches(letters: Iterable[Letter]) -> Iterator[list[Letter]]:
 
 
 class Router:
-    """Lives for one replay or preview, and changes nothing. Each method raises AdminError."""
+    """Decides for each dead-letter record whether it is redelivered, copied or refused.
+
+    It serves one replay or preview, and changes nothing in the cluster. Each method raises AdminError.
+    """
 
     def __init__(self, admin: Admin, target: Callable[[Letter], Target]) -> None:
         self._admin, self._target = admin, target
@@ -101,7 +110,10 @@ class Router:
         self._origins = cache(lambda name: admin.transport.persist(lambda: read_origins(admin, name)))
 
     def route(self, letters: Sequence[Letter]) -> Routes:
-        """Letters that cannot reach their share group alone are left out, and `refusal` reports them."""
+        """Divide dead-letter records into redeliveries and copies.
+
+        Records that cannot be replayed to their share group alone are left out, and `refusal` reports them.
+        """
         routes = Routes(defaultdict(dict), [])
         shared = [letter for letter in letters if self._is_for_share_group(letter)]
         sources = existing(self._admin, shared) if shared and self._level() >= QUEUES else {}
@@ -122,7 +134,7 @@ class Router:
         return routes
 
     def preview(self, letters: Iterable[Letter]) -> Counter[tuple[str, str]]:
-        """The number of letters by topic and share group. The group is empty for copies."""
+        """Count the dead-letter records that a replay would send, by topic and share group. The group is empty for copies."""
         counts = Counter[tuple[str, str]]()
         for routes in map(self.route, in_batches(letters)):
             counts.update((one.partition.topic, one.group) for one, offsets in routes.redeliveries.items() for _ in offsets)
@@ -131,7 +143,7 @@ class Router:
 
     @property
     def refusal(self) -> str:
-        """Empty if no letter was left out."""
+        """The message about dead-letter records that cannot be replayed to their group; empty if there are none."""
         return self._first_reason and (
             f"{counted(self._refused, 'dead-letter record')} cannot be replayed to one group, such as {self._first_reason}; "
             "--to-source appends copies, which all groups of the topic receive"
@@ -139,7 +151,7 @@ class Router:
 
     @property
     def warning(self) -> str:
-        """Empty unless a redelivery may come too late."""
+        """The warning that retention or compaction may delete records before their redelivery; empty if none is at risk."""
         if not self._endangered:
             return ""
         return (
@@ -148,12 +160,15 @@ class Router:
         )
 
     def check(self, replayed: int = 0) -> None:
-        """Raises InvalidInput if a letter was left out."""
+        """Raise InvalidInput if `route` has left out a dead-letter record."""
         if self.refusal:
             raise InvalidInput((f"{counted(replayed, 'record')} replayed, but " if replayed else "") + self.refusal)
 
     def copy_of(self, letter: Letter) -> Target:
-        """The copy for a share group neither expires nor waits, and keeps its identity for the topic's subscriptions."""
+        """Return the topic and the headers for the copy of a dead-letter record.
+
+        The copy for a share group has no expiry or delay, and keeps its identity for the topic's push subscriptions.
+        """
         topic, headers = self._target_of(letter)
         if not letter.is_of_share_group:
             return topic, headers
@@ -162,7 +177,7 @@ class Router:
         return topic, [*kept, *_identities(letter, kept, self._secrets(topic), self._origins)]
 
     def shows_aborted(self, letter: Letter) -> bool:
-        """Whether a share group may get the copy even if its transaction is aborted."""
+        """Return whether a share group may receive the record's copy even if its transaction is aborted."""
         return self._shows_aborted(self._target_of(letter)[0], letter.group if letter.is_of_share_group else "")
 
     def _may_read_aborted(self, topic: str, own_group: str) -> bool:
@@ -187,6 +202,7 @@ class Router:
         return to_source(letter) if self._is_for_share_group(letter) else self._target(letter)
 
     def _is_of_queue(self, letter: Letter) -> bool:
+        """Return whether the dead-letter record is from a queue, whose share group has the name of its topic."""
         if letter.group != letter.causes.get(TOPIC) or any(one.name == letter.group for one in self._subscriptions()):
             return False
         settings = self._settings(letter.group)
@@ -203,7 +219,7 @@ class Router:
         return f"{letter.place[0]}:{letter.place[1]} ({why})"
 
     def _read_secrets(self, topic: str) -> dict[str, Sequence[str]]:
-        """The valid secrets of each subscription of a topic, the newest first, as far as the user may read them."""
+        """Return the valid secrets of each subscription of a topic, the newest first, as far as the user may read them."""
         held, errors = read_secrets(self._admin, [one.name for one in self._subscriptions() if one.topic == topic])
         for error in errors.values():
             if not error.is_not_permitted:
@@ -214,6 +230,7 @@ class Router:
 def _identities(
     letter: Letter, headers: Sequence[Header], secrets: Mapping[str, Sequence[str]], origins: Callable[[str], Origins]
 ) -> Iterator[Header]:
+    """Yield for each subscription the header that lets a copy keep the webhook id of its original."""
     source, message = letter.source, letter.record
     if source is None or not re.fullmatch("[0-9a-f]{32}", letter.topic_id):
         return

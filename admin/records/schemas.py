@@ -1,4 +1,4 @@
-"""Keys and values with the schemas of a registry, as JSON."""
+"""Converts keys and values between JSON and their encoding with a registry's schemas."""
 
 from collections.abc import Callable
 from dataclasses import replace
@@ -16,7 +16,7 @@ from .sources import Piece, Read
 
 
 def decode(message: Message, payloads: Payloads, notify: Callable[[str], None]) -> None:
-    """Replace the key and the value by JSON. Data that its schema does not explain is reported, and stays as it is."""
+    """Replace a message's key and value by their JSON. Data that does not fit its schema is reported, and stays as it is."""
     headers = headers_or_mark(message)
     for part, content, change in ((KEY, message.key(), message.set_key), (VALUE, message.value(), message.set_value)):
         try:
@@ -26,7 +26,10 @@ def decode(message: Message, payloads: Payloads, notify: Callable[[str], None]) 
 
 
 def encoding(read: Read, payloads: Payloads, topic: str) -> Read:
-    """The same records with the latest schemas of the topic. Raises NotFound if there is none for values."""
+    """Wrap `read` so that it encodes keys and values with the topic's latest schemas.
+
+    Raises NotFound if there is no schema for values.
+    """
     keys, values = payloads.encoder(subject_of(topic, KEY)), payloads.encoder(subject_of(topic, VALUE))
     if values is None:
         raise NotFound(f"there is no schema for values of {topic!r}: see `quorumlog schema register {topic}-value FILE`")

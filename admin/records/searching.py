@@ -29,7 +29,9 @@ WINDOW_S = 1.0  # a window grows until it takes this time: each one wastes some 
 def matcher(
     decoder: LenientDecoder, *, text: str = "", part: Part = "anywhere", is_regex: bool = False, jsonpath: str = ""
 ) -> Accepts | None:
-    """For records that contain the text, and whose value the JSONPath selects; None if neither is given. Raises InvalidInput.
+    """Return a filter for records that contain `text` and whose value `jsonpath` selects, or None if neither is given.
+
+    Raises InvalidInput.
 
     Plain text ignores letter case, and is also found where JSON has escaped it. A header counts as NAME=VALUE.
     """
@@ -49,6 +51,7 @@ def matcher(
 
 
 def _contains(text: str, is_regex: bool) -> Callable[[bytes], bool]:
+    """Return a function that tests bytes for the text: as a regular expression, or in any letter case and JSON escaping."""
     try:
         lower = text.encode().lower()
     except UnicodeEncodeError:
@@ -62,7 +65,10 @@ def _contains(text: str, is_regex: bool) -> Callable[[bytes], bool]:
 
 
 def _spellings(character: str) -> str:
-    """An expression for a character and its escapes in JSON. Python escapes all but ASCII, Go escapes &, and PHP escapes /."""
+    """Return a regular expression for a character and its JSON escapes.
+
+    Python escapes all but ASCII, Go escapes &, and PHP escapes /.
+    """
     found = [rf"\x{{{ord(character):x}}}"]
     for one in sorted({character, character.lower(), character.upper()}):
         if len(one) == 1:
@@ -89,12 +95,15 @@ def _by_text(decoder: LenientDecoder, contains: Callable[[bytes], bool], part: P
 
 
 class Search(Generic[Found]):
-    """One search. `rest` has the offsets that remain: a search of them continues this one without gaps or duplicates."""
+    """A search through spans of partitions for the records that a filter accepts.
+
+    `rest` has the offsets that remain: a search of them continues this one without gaps or duplicates.
+    """
 
     def __init__(
         self, reader: Reader, wanted: Mapping[TopicPartition, Span], accepts: Accepts | None, keep: Callable[[Message], Found]
     ) -> None:
-        """`keep` makes of a match what the caller needs, so that large records do not stay in memory."""
+        """Set up the search. `keep` extracts from a match what the caller needs, so that large records do not stay in memory."""
         self._reader, self._accepts, self._keep = reader, accepts, keep
         self.rest = dict(wanted)
         self.total = sum(span.count for span in wanted.values())
@@ -103,11 +112,14 @@ class Search(Generic[Found]):
 
     @property
     def done(self) -> int:
-        """How many of the `total` offsets are searched."""
+        """The number of offsets that were searched so far, out of `total`."""
         return self.total - sum(span.count for span in self.rest.values()) + self._in_window
 
     def forward(self, count_max: int | None = None) -> Iterator[list[Found]]:
-        """The matches in lists, which may be empty. Raises AdminError."""
+        """Search from the starts of the spans, and yield up to `count_max` matches in lists, which may be empty.
+
+        Raises AdminError.
+        """
         for batch in self._batches(self.rest):
             found, searched = self._matches(batch), batch
             if is_full := count_max is not None and self.matches + len(found) >= count_max:
@@ -123,7 +135,10 @@ class Search(Generic[Found]):
         self.rest = {place: Span(span.end, span.end) for place, span in self.rest.items()}
 
     def backward(self, count_max: int) -> Iterator[list[Found]]:
-        """The same from the ends. A log can only be read forwards, so the matches of a window come when it is complete."""
+        """Search from the ends of the spans, and yield up to `count_max` matches in lists, which may be empty.
+
+        A log can only be read forwards, so it is searched in windows. The matches of a window are yielded when it is complete.
+        """
         size = FIRST_WINDOW
         while self.matches < count_max and (longest := max((span.count for span in self.rest.values()), default=0)):
             # The same share of each partition covers about the same time.
@@ -134,6 +149,7 @@ class Search(Generic[Found]):
             size = min(longest * len(windows), int(size * max(0.5, WINDOW_S / took_s)) + 1)
 
     def _window(self, windows: Mapping[TopicPartition, Span], count_max: int) -> Iterator[list[Found]]:
+        """Search one window of each partition, and yield the newest `count_max` matches at the end, the newest first."""
         kept: dict[TopicPartition, deque[tuple[int, int, Found]]] = {}
         starts, count = {place: span.start for place, span in windows.items()}, 0
         for batch in self._batches(windows):

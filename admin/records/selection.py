@@ -1,4 +1,4 @@
-"""The partitions that a reader means by names or patterns of topics."""
+"""Resolves names or patterns of topics to the partitions to read."""
 
 from collections.abc import Collection, Sequence
 
@@ -13,7 +13,10 @@ from .filters import expression
 def select(
     admin: Admin, topics: Sequence[str], partitions: Collection[int] = (), *, is_regex: bool = False
 ) -> list[TopicPartition]:
-    """These partitions of each topic, or all. A pattern selects no internal topic. Raises NotFound."""
+    """Return the given partitions of each named topic, or all of its partitions. Raises NotFound.
+
+    With `is_regex`, the names are regular expressions, which never select an internal topic.
+    """
     found = _matching(admin, topics) if is_regex else [admin.topics.describe(name) for name in dict.fromkeys(topics)]
     return [place for topic in found for place in topic.places(partitions)]
 

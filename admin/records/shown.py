@@ -1,4 +1,4 @@
-"""Records as lines for people, and in a format of the reader's own."""
+"""Formats records as lines of text, as a table or by a user's format string."""
 
 import datetime
 import re
@@ -23,7 +23,7 @@ def time_of(message: Message) -> str:
 
 
 def iso_time(time_ms: int, precision: str) -> str:
-    """A time beyond the year 9999, for example one in microseconds, stays a number."""
+    """Format Unix milliseconds as ISO 8601 in UTC. A time beyond the year 9999, such as one in microseconds, stays a number."""
     try:
         return datetime.datetime.fromtimestamp(time_ms / 1000, datetime.UTC).isoformat(timespec=precision)
     except (ValueError, OverflowError, OSError):
@@ -31,7 +31,7 @@ def iso_time(time_ms: int, precision: str) -> str:
 
 
 def headers_text(message: Message) -> bytes:
-    """NAME=VALUE of each header, separated by commas."""
+    """Format a record's headers as NAME=VALUE, separated by commas."""
     found = headers_of(message) or ()
     return b",".join(name.encode() + b"=" + (b"-" if value is None else bytes(value)) for name, value in found)
 
@@ -55,7 +55,7 @@ FIELDS: dict[str, Callable[[Message], Any]] = {
 
 
 def line_format(text: str) -> str:
-    """A format such as '{key}: {value}'. Raises InvalidInput."""
+    """Validate a format string such as '{key}: {value}', and expand its escapes for tab and newline. Raises InvalidInput."""
     if unknown := [name for name in FIELD.findall(text) if name not in FIELDS]:
         raise InvalidInput(f"there is no field {{{unknown[0]}}}; there are {', '.join(f'{{{name}}}' for name in FIELDS)}")
     for escape, character in ESCAPES.items():
@@ -64,7 +64,7 @@ def line_format(text: str) -> str:
 
 
 def formatted(message: Message, line: str, *, for_terminal: bool, null: bytes = b"-") -> bytes:
-    """The format with the record's own content, of which a terminal obeys nothing."""
+    """Fill a format string with the fields of a record. With `for_terminal`, control characters in its content are escaped."""
     content = {name: _shown(FIELDS[name](message), for_terminal=for_terminal, null=null) for name in set(FIELD.findall(line))}
     return b"".join(
         content[part] if index % 2 else part.encode(errors="surrogateescape") for index, part in enumerate(FIELD.split(line))
@@ -72,7 +72,7 @@ def formatted(message: Message, line: str, *, for_terminal: bool, null: bytes = 
 
 
 def table_line(message: Message, *, for_terminal: bool, with_topic: bool = False) -> bytes:
-    """One record on one line for people, with what a terminal would obey escaped; for a pipe with key and value as they are.
+    """Format a record as one tab-separated line. With `for_terminal`, control characters are escaped.
 
     The last column is there if the record has headers.
     """

@@ -1,4 +1,4 @@
-"""What a producer sends: lines, rows or files, and how their content becomes a record."""
+"""Splits a producer's input into pieces (lines, CSV rows or files), and converts each piece to a record."""
 
 import json
 import re
@@ -18,7 +18,10 @@ FILE_BYTES_MAX = 1_000_000_000  # librdkafka's highest
 
 
 class Piece(NamedTuple):
-    """The content of one record, before it is read. `line` is None for a whole file. `key` is that of a row."""
+    """The raw input for one record: a line, a CSV row or a file.
+
+    `line` is None for a whole file. `key` is set for a row that has a key column.
+    """
 
     source: str
     line: int | None
@@ -35,14 +38,14 @@ Read = Callable[[Piece], Record]
 
 
 def lines_of(source: Input, *, is_raw: bool = False, keeps_blank: bool = False) -> Iterator[Piece]:
-    """Text as people save it, without its blank lines. With `is_raw`, the bytes between line feeds."""
+    """Yield each line of a text input as a piece, by default without blank lines. With `is_raw`, bytes are not decoded."""
     for number, line in enumerate(source.raw_lines() if is_raw else source.byte_lines(), start=1):
         if is_raw or keeps_blank or line.strip():
             yield Piece(source.name, number, line)
 
 
 def rows_of(source: Input, key: str | None = None, separator: str | None = None) -> Iterator[Piece]:
-    """Each row of CSV as a JSON object of texts. An empty field in the column `key` is no key."""
+    """Yield each CSV row as a piece that contains a JSON object of strings. An empty field in the column `key` is no key."""
     table = Table(source.lines(), source.name, separator=separator, key=key)
     for number, row in table:
         found = None if table.key_column is None else row[table.key_column].encode()
@@ -50,12 +53,12 @@ def rows_of(source: Input, key: str | None = None, separator: str | None = None)
 
 
 def files_of(paths: Iterable[Path]) -> Iterator[Piece]:
-    """Each file byte for byte."""
+    """Yield the content of each file, unchanged, as one piece."""
     return (Piece(str(path), None, content_in(path)) for path in paths)
 
 
 def content_in(path: Path) -> bytes:
-    """Raises InvalidInput for a file that cannot be read, or is too large for a record."""
+    """Read a whole file. Raises InvalidInput if it cannot be read, or is too large for a record."""
     try:
         with path.open("rb") as file:
             if path.stat().st_size <= FILE_BYTES_MAX and len(content := file.read(FILE_BYTES_MAX + 1)) <= FILE_BYTES_MAX:
@@ -66,7 +69,10 @@ def content_in(path: Path) -> bytes:
 
 
 def key_from_field(field: str) -> Split:
-    """The key is a field of the line's JSON object: a text as it is, anything else in JSON's spelling, null as no key."""
+    """Return a splitter that takes the key from a field of the line's JSON object, and keeps the whole line as the value.
+
+    A string is used as it is, null means no key, and anything else is written as JSON.
+    """
 
     def split(line: bytes) -> tuple[bytes | None, bytes]:
         try:
@@ -81,7 +87,7 @@ def key_from_field(field: str) -> Split:
 
 
 def key_before(separator: str) -> Split:
-    r"""The key is what stands before the first separator, the value what stands behind it. \t also stands for a tab."""
+    r"""Return a splitter that divides a line into key and value at the first separator. \t also stands for a tab."""
     mark = re.compile(re.escape(separator.encode(errors="surrogateescape")) + (b"|\t" if separator == r"\t" else b""))
 
     def split(line: bytes) -> tuple[bytes | None, bytes]:
@@ -93,12 +99,15 @@ def key_before(separator: str) -> Split:
 
 
 def fixed_key(key: bytes | None) -> Split:
-    """All records have the same key, or none."""
+    """Return a splitter that gives every line the same key, or none."""
     return lambda line: (key, line)
 
 
 def plain(split: Split, headers: Sequence[Header] = (), *, tombstones: bool = False) -> Read:
-    """A piece is a key and a value. With `tombstones`, an empty value is none."""
+    """Return a function that makes a record of a piece, with `split` to separate key and value.
+
+    With `tombstones`, an empty value becomes null.
+    """
 
     def read(piece: Piece) -> Record:
         key, value = split(piece.content)
@@ -108,7 +117,7 @@ def plain(split: Split, headers: Sequence[Header] = (), *, tombstones: bool = Fa
 
 
 def exported(headers: Sequence[Header] = ()) -> Read:
-    """A piece is a whole record as JSON. It also gets these headers."""
+    """Return a function that parses a piece as an exported record in JSON, and adds these headers."""
 
     def read(piece: Piece) -> Record:
         record = read_record(piece.content)

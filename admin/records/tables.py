@@ -1,4 +1,4 @@
-"""CSV with a header, as spreadsheets and databases save it. Values stay text: no type is guessed."""
+"""Reads CSV with a header, as spreadsheets and databases save it. Values stay text: no type is guessed."""
 
 import csv
 import re
@@ -16,7 +16,7 @@ TITLE_LINES_MAX = 20  # above a header that is recognized by a column
 
 
 class Table:
-    """The rows of one file with their line numbers. Empty rows are left out. Raises InvalidInput.
+    """A CSV file that yields each row as a dictionary, with its line number. Empty rows are left out. Raises InvalidInput.
 
     With `key`, the header is the first line that has this column, in any letter case, and more columns than the titles above
     it. `key_column` is its name in the file.
@@ -25,7 +25,7 @@ class Table:
     def __init__(
         self, lines: Iterable[str], name: str, *, separator: str | None = None, key: str | None = None, pads: bool = False
     ) -> None:
-        """With `pads`, a row may have fewer fields than the header."""
+        """Read the header. With `pads`, a row may have fewer fields than the header."""
         self._lines, self._name, self._pads = iter(lines), name, pads
         self._separator = self._given = separator
         self._header_line = 0
@@ -42,10 +42,11 @@ class Table:
             number = self._header_line + self._reader.line_num + 1
 
     def _is_header(self, fields: Sequence[str]) -> bool:
-        """Files that were joined have it several times."""
+        """Return whether a row repeats the header, as happens in concatenated files."""
         return len(self.columns) > 1 and fields[0].strip() == self.columns[0] and _names(fields) == self.columns
 
     def _read_header(self, key: str | None) -> None:
+        """Find and parse the header. It can follow a `sep=` line and, if `key` is given, title lines."""
         first: list[str] = []
         widest: Counter[str | None] = Counter()  # the most columns of the lines above, by separator
         for line in self._lines:
@@ -67,6 +68,7 @@ class Table:
             raise self._error(self._header_line, f"the header has {problem}")
 
     def _take_header(self, line: str) -> None:
+        """Parse a line as the header: detect the separator, and set `columns`."""
         unquoted = re.sub(r'"[^"]*"', "", line)
         self._separator = self._given or max(SEPARATORS, key=unquoted.count)
         self._has_blanks = self._separator != " " and 0 < unquoted.count(f"{self._separator} ") == unquoted.count(self._separator)
@@ -92,6 +94,7 @@ class Table:
             raise self._error(self._header_line + done + 1, f"this is not CSV; check its quotation marks ({error})") from error
 
     def _named(self, fields: list[str], number: int) -> dict[str, str]:
+        """Map the column names to the fields of a row. Raises InvalidInput if the row does not fit the header."""
         count = len(self.columns)
         if any(map(str.strip, fields[count:])) or (len(fields) < count and not self._pads):
             raise self._error(
@@ -108,7 +111,7 @@ class Table:
 
 
 def _names(fields: Sequence[str]) -> list[str]:
-    """Without the empty columns at the end."""
+    """Return the column names of a header row, stripped, and without empty columns at the end."""
     names = [field.strip() for field in fields]
     while names and not names[-1]:
         names.pop()
@@ -116,6 +119,8 @@ def _names(fields: Sequence[str]) -> list[str]:
 
 
 def _column(columns: Sequence[str], wanted: str) -> str | None:
+    """Return the column named `wanted`, or the only one that differs in just case, spaces, hyphens or underscores, or None."""
+
     def plain(name: str) -> str:
         return re.sub(r"[\s_-]", "", name).casefold()
 

@@ -1,4 +1,4 @@
-"""The topics into which records are copied: created like their origin, with settings that suit old records until the end.
+"""Creates and configures the topics that a copy or a restore writes to, with temporary settings that suit old records.
 
 Without them, retention would delete the first records while the last ones are written, records would get the present time or be
 refused for their own, and deduplication would drop records that are far apart in the origin. A topic that is compacted now may
@@ -51,12 +51,16 @@ SIZE_MAX = "max.message.bytes"
 
 @dataclass(frozen=True, slots=True)
 class AgeLimit:
-    """The `retention.ms.max` of a tenant."""
+    """A tenant's limit on the retention time of its topics (`retention.ms.max`)."""
 
     tenant: str
     ms: int
 
     def refusal(self, topic: str, alternative: str) -> AdminError:
+        """Return the error for a topic that would lose records to this limit.
+
+        `alternative` is the second remedy that it suggests.
+        """
         return AdminError(
             f"topic {topic!r} would lose records: some are older than {RETENTION_MAX}={self.ms} of tenant {self.tenant!r}. "
             f"Run `quorumlog tenants alter {self.tenant} --delete-limit {RETENTION_MAX}`, or {alternative}"
@@ -65,7 +69,7 @@ class AgeLimit:
 
 @dataclass(frozen=True, slots=True)
 class NewTarget:
-    """A topic as it will be created. `effective` has the defaults of the cluster, too."""
+    """The plan for a topic that a copy or a restore will create. `effective` includes the defaults of the cluster."""
 
     name: str
     partitions: int
@@ -81,6 +85,7 @@ class NewTarget:
 
     @property
     def while_copying(self) -> dict[str, str]:
+        """The temporary settings that the topic has while records are copied into it."""
         if self.age_limit is None:
             return WHILE_COPYING
         limited = dict.fromkeys(("retention.ms", "message.timestamp.after.max.ms"), str(self.age_limit.ms))
@@ -90,7 +95,10 @@ class NewTarget:
 def plan_topic(
     admin: Admin, name: str, *, partitions: int, replicas: int, settings: Mapping[str, str], largest: int
 ) -> NewTarget:
-    """What this cluster accepts of the settings of another one. Raises AdminError if it does not accept the topic."""
+    """Plan a topic with those settings of its origin that this cluster accepts, without creating it.
+
+    Raises AdminError if the cluster does not accept the topic at all.
+    """
     wanted, notes, brokers = dict(settings), [], len(admin.metadata(()).brokers)
     if replicas > brokers:
         notes.append(f"{counted(brokers, 'replica')} instead of {replicas}: there are no more nodes")
@@ -113,7 +121,10 @@ def plan_topic(
 
 
 def _age_limit(admin: Admin, name: str, replicas: int) -> AgeLimit | None:
-    """Only a cluster that refuses an unlimited retention is asked for its tenants: other products do not know them."""
+    """Return the retention limit of the tenant that owns the topic name, or None.
+
+    Tenants are requested only if the cluster refuses an unlimited retention, because other products do not have them.
+    """
     forever = {"retention.ms": "-1"}
     code = _try(admin, name, 1, replicas, forever).error_code
     if code == ErrorCode.topic_already_exists:
@@ -128,6 +139,7 @@ def _age_limit(admin: Admin, name: str, replicas: int) -> AgeLimit | None:
 
 
 def _try(admin: Admin, name: str, partitions: int, replicas: int, settings: Mapping[str, str]) -> Struct:
+    """Validate the creation of a topic without performing it, and return the cluster's result for the topic."""
     configs = [{"name": key, "value": value} for key, value in settings.items()]
     topic = {"name": name, "num_partitions": partitions, "replication_factor": replicas, "configs": configs}
     body = {"topics": [topic], "validate_only": True, "timeout_ms": TIMEOUT_MS}
@@ -143,7 +155,7 @@ def _try(admin: Admin, name: str, partitions: int, replicas: int, settings: Mapp
 
 @contextlib.contextmanager
 def created(admin: Admin, target: NewTarget, notify: Callable[[str], None]) -> Iterator[None]:
-    """Within the block, the new topic takes old records. It has its final settings at the end, also after an exception."""
+    """Create the topic with temporary settings for the `with` block. Apply its final settings afterwards, even on an error."""
     for note in target.notes:
         notify(f"{target.name}: {note}")
     create_for_copying(admin, target)
@@ -154,25 +166,26 @@ def created(admin: Admin, target: NewTarget, notify: Callable[[str], None]) -> I
 
 
 def writing(admin: Admin, name: str) -> TopicWriting:
-    """A writer whose batches suit the topic."""
+    """Return a writer for the topic, whose batches fit its max.message.bytes."""
     return TopicWriting(admin.servers, name, int(admin.configs.of_topic(name)[SIZE_MAX]))
 
 
 def create_for_copying(admin: Admin, target: NewTarget) -> None:
+    """Create the topic with the temporary settings under which it accepts and keeps old records."""
     settings = {key: value for key, value in target.settings.items() if key not in AFTERWARDS}
     settings |= {key: value for key, value in target.while_copying.items() if key in target.effective}  # older versions lack some
     admin.topics.create(target.name, partitions=target.partitions, replication_factor=target.replicas, configs=settings)
 
 
 def adopt(admin: Admin, name: str, temporary: Mapping[str, str] = WHILE_COPYING) -> None:
-    """Prepare an existing topic."""
+    """Give an existing topic the temporary settings under which it accepts and keeps old records."""
     known = admin.configs.describe(Resource.topic(name))
     changes: dict[str, str | None] = dict.fromkeys(key for key in AFTERWARDS if key in own(known))
     admin.configs.alter(Resource.topic(name), changes | {key: value for key, value in temporary.items() if key in known})
 
 
 def settle(admin: Admin, name: str, settings: Mapping[str, str]) -> None:
-    """Give a topic the settings that it has from now on."""
+    """Replace a topic's temporary settings by its final ones, after the records are copied."""
     topic, present = Resource.topic(name), own_settings(admin, name)
     changes = {key: settings.get(key) for key in AFTERWARDS if key in settings or key in present}
     try:
@@ -189,12 +202,12 @@ def settle(admin: Admin, name: str, settings: Mapping[str, str]) -> None:
 
 
 def without_growth(settings: Mapping[str, str]) -> dict[str, str]:
-    """A growth in order has offsets, so `set_growth` adds it after the records."""
+    """Return the settings without that of ordered growth. It contains offsets, so `set_growth` adds it after the records."""
     return {key: value for key, value in settings.items() if key != GROWTH}
 
 
 def growth_refusal(admin: Admin, target: NewTarget) -> str | None:
-    """A note, if the topic cannot keep the growth in order of its origin."""
+    """Return a note for the user if the new topic cannot have the ordered-growth setting of its origin, otherwise None."""
     is_compacted = "compact" in {**target.effective, **target.settings}.get("cleanup.policy", "")
     if is_compacted or (if_offered(lambda: admin.features.describe().level) or 0) < ORDERED_GROWTH.level:
         return f"without {GROWTH}, which the cluster refuses: groups that are behind may read the newer records of a key first"
@@ -202,7 +215,7 @@ def growth_refusal(admin: Admin, target: NewTarget) -> str | None:
 
 
 def set_growth(admin: Admin, target: NewTarget, growth: str, translate: Translate) -> None:
-    """`growth` is the setting of the origin."""
+    """Set the origin's ordered-growth setting, `growth`, on the new topic, with translated offsets."""
     admin.configs.alter(Resource.topic(target.name), {GROWTH: translated_growth(growth, target.partitions, translate) or None})
 
 
@@ -219,21 +232,21 @@ def set_everywhere(admin: Admin, name: str, key: str, value: str) -> None:
 
 
 def own_settings(admin: Admin, name: str) -> dict[str, str]:
-    """Those that the topic has for itself."""
+    """Fetch the settings that are set on the topic itself, without defaults."""
     return own(admin.configs.describe(Resource.topic(name)))
 
 
 def own(described: Settings) -> dict[str, str]:
-    """The same, of its described settings."""
+    """Return those of a topic's described settings that are set on the topic itself, without defaults."""
     return {key: one.value for key, one in described.items() if one.source == "topic" and one.value is not None}
 
 
 def topic_id(admin: Admin, name: str) -> str:
-    """Another topic of the same name has another one. Backups store it in base64 with + and /, unlike Kafka's tools."""
+    """Fetch a topic's id in the form that backups store: base64 with + and /, unlike Kafka's tools."""
     return base64.b64encode(admin.topics.describe(name).id.bytes).decode().rstrip("=")
 
 
 def ends(admin: Admin, name: str, partitions: int) -> dict[int, int]:
-    """The end offset of each partition."""
+    """Fetch the end offset of each partition of a topic."""
     found = admin.topics.offsets([TopicPartition(name, number) for number in range(partitions)], LATEST)
     return {place.partition: offset or 0 for place, offset in found.items()}

@@ -15,7 +15,9 @@ QUIET_S = 5.0
 
 
 class ClusterWatch:
-    """Within a `with` block, checks the cluster whenever no record has come for some seconds. Says once what is wrong.
+    """Checks the cluster in a thread whenever a reader has received no record for some seconds, and reports a problem once.
+
+    Use it in a `with` statement.
 
     `complaint` is what was wrong at the last check, or None. If there is one at the end, it is raised as Unavailable.
     """

@@ -43,10 +43,13 @@ SETTINGS = {
 
 
 class TopicWriting:
-    """Within the `with` block, `write` sends blocks to a topic; at its end, all of them are stored, or an exception is raised."""
+    """A writer of record blocks to one topic, for a `with` statement.
+
+    At its end all records are stored, or an error is raised.
+    """
 
     def __init__(self, servers: Servers, topic: str, size_max: int) -> None:
-        """`size_max` is the topic's max.message.bytes, which limits whole batches."""
+        """Create the producer. `size_max` is the topic's max.message.bytes, which limits whole batches."""
         self._servers, self._topic = servers, topic
         self._error: KafkaError | None = None
         # The error that ends the producer is raised here; librdkafka would also log it.
@@ -68,7 +71,10 @@ class TopicWriting:
             del self._producer  # purged records keep this object alive; the producer would go on asking for its topic
 
     def write(self, block: Block) -> None:
-        """Raises AdminError if the cluster refuses a record, or does not store any for a long time."""
+        """Send the records of a block to the partition of the same number.
+
+        Raises AdminError if the cluster refuses a record, or does not store any for a long time.
+        """
         produce, on_delivery = self._producer.produce, self._on_delivery
         topic, partition = self._topic, block.partition
         columns: Iterable[tuple[Any, ...]] = zip(block.values, block.keys, block.times_ms, block.headers, strict=True)
@@ -89,7 +95,7 @@ class TopicWriting:
         self._poll(0)
 
     def _wait(self, most: int) -> None:
-        """Until at most so many records are without an answer."""
+        """Wait until at most `pending_max` records are unacknowledged. Raises AdminError if none is stored for STALL_S."""
         last_count, last_s = len(self._producer), time.monotonic()
         while (count := len(self._producer)) > most:
             self._poll(POLL_S)
@@ -101,7 +107,7 @@ class TopicWriting:
         self._check()
 
     def _poll(self, timeout_s: float) -> None:
-        """Take responses. Raises AdminError if the cluster has refused a record."""
+        """Process the producer's responses. Raises AdminError if the cluster has refused a record."""
         try:
             self._producer.poll(timeout_s)
         except KafkaException as error:
