@@ -1,4 +1,4 @@
-"""What is wrong with a cluster, a group or a permission: facts in, findings out.
+"""Diagnosis of a cluster, a group or a permission: it reads facts through the admin client, and turns them into findings.
 
 Change here: a finding, and its sentence.
 """

@@ -1,4 +1,4 @@
-"""Whether a user may do something, and why: the decision of a node, repeated with the ACLs that it describes."""
+"""Explains why a user is allowed or denied an operation, by repeating a node's decision with the ACLs that it describes."""
 
 from collections.abc import Callable, Collection, Iterable
 from functools import cache
@@ -32,7 +32,10 @@ BY_CLUSTER = {  # for topics: the same permission for the cluster is enough for 
 
 
 def explain_access(admin: Admin, question: Question) -> tuple[Decision, str]:
-    """The decision and its reason. Operation.ALL is allowed if each operation is. Raises AdminError."""
+    """Return whether the cluster would allow an operation, with the reason as text.
+
+    Operation.ALL is allowed if each operation is. Raises AdminError.
+    """
     user, host, operation, kind, name = question
     policy, rules = read_policy(admin), cache(admin.acls.describe)
     operations = OPERATIONS[kind] if operation is Operation.ALL else (operation,)
@@ -44,7 +47,7 @@ def explain_access(admin: Admin, question: Question) -> tuple[Decision, str]:
 
 
 def beyond_tenants(admin: Admin, acls: Iterable[Acl]) -> list[str]:
-    """Which of these ACLs allow nothing, because their user belongs to a tenant."""
+    """Return warnings about the ACLs that have no effect, because they grant a tenant's user access outside its prefix."""
     tenants, found = _tenants(admin), []
     for acl in acls:
         relation = relation_of(tenants, acl.principal, acl.resource_type, acl.resource_name)
@@ -59,7 +62,7 @@ def _tenants(admin: Admin) -> Tenants:
 
 
 def _among_tenants(about: list[Acl], tenants: Tenants, question: Question) -> tuple[Decision, str] | None:
-    """None if neither the user nor the resource belongs to a tenant."""
+    """Return the decision and its reason under the rules for tenants, or None if neither user nor resource belongs to one."""
     user, _, operation, kind, name = question
     relation, own = relation_of(tenants, user, kind, name), tenant_of(tenants, user)
     if operation is Operation.IDEMPOTENT_WRITE:
@@ -77,7 +80,10 @@ def _among_tenants(about: list[Acl], tenants: Tenants, question: Question) -> tu
 def _explained(
     rules: Callable[[AclFilter], list[Acl]], policy: AccessPolicy | None, tenants: Tenants, question: Question
 ) -> tuple[Decision, str]:
-    """As the node decides: by the ACLs for the resource, or by another permission that is enough, too."""
+    """Decide one operation as a node does, and return the decision with its reason.
+
+    The ACLs of the resource count, and so does any other permission that implies the operation.
+    """
     user, host, operation, kind, name = question
     assumed, about = policy or AccessPolicy(is_enforced=True), rules(AclFilter(kind, PatternType.MATCH, name))
     of_tenants = _among_tenants(about, tenants, question)
@@ -102,7 +108,10 @@ def _explained(
 
 
 def read_policy(admin: Admin) -> AccessPolicy | None:
-    """What the configuration of a node says; None if the client may not know it, or if the node hides it, as Kafka does."""
+    """Read from a node's settings whether ACLs are enforced, who the super users are, and what applies without an ACL.
+
+    Return None if the client may not read the settings, or if the node hides them, as Kafka does.
+    """
     settings = if_permitted(lambda: admin.configs.describe(Resource.broker(min(admin.metadata(()).brokers))))
     if settings is None:
         return None
@@ -117,7 +126,10 @@ def read_policy(admin: Admin) -> AccessPolicy | None:
 
 
 def check_tenant_users(admin: Admin, users: Collection[str], refuse: Callable[[str | None], None], *, as_written: bool) -> None:
-    """A misspelled user, or a super user, would not be confined. `refuse` gets each misspelling. Raises InvalidInput."""
+    """Check that a tenant can confine these users: raise InvalidInput for a super user, and look for misspelled names.
+
+    Unless `as_written`, `refuse` is called for each user with a description of the misspelling, or with None.
+    """
     policy = read_policy(admin) if users else None
     for user in map(user_name, users):
         if not as_written:
@@ -138,10 +150,12 @@ def _reason(decision: Decision, policy: AccessPolicy | None, user: str, has_acls
 
 
 def word_of(one: Operation | ResourceType | Permission) -> str:
+    """Return the name of an enum member as the command line spells it, such as `idempotent-write`."""
     return one.name.lower().replace("_", "-")
 
 
 def resource_text(acl: Acl) -> str:
+    """Format the resource of an ACL, such as `topic:orders`. A prefix ends with `...`."""
     if acl.resource_type is ResourceType.CLUSTER:
         return word_of(acl.resource_type)
     suffix = "..." if acl.pattern_type is PatternType.PREFIXED else ""
@@ -149,6 +163,7 @@ def resource_text(acl: Acl) -> str:
 
 
 def sentence(acl: Acl) -> str:
+    """Describe an ACL in words, such as `User:alice may read topic:orders`."""
     place = "" if acl.host == WILDCARD else f" from {acl.host}"
     is_allowed = acl.permission is Permission.ALLOW
     action = word_of(acl.operation)

@@ -1,4 +1,4 @@
-"""Everything that others need to help with a cluster, as a zip archive of JSON files. Nothing in it is secret."""
+"""Writes a support bundle: the state and settings of a cluster as a zip archive of JSON files. It contains no secrets."""
 
 import importlib.metadata
 import json
@@ -19,11 +19,14 @@ from .health import check_health
 from .state import read_state
 
 PACKAGES = ("quorumlog", "confluent-kafka")
-TOPICS_MAX = 500  # whose settings are included
+TOPICS_MAX = 500  # the settings of at most this many topics are included
 
 
 def write_bundle(servers: Servers, target: BinaryIO) -> list[str]:
-    """Returns the parts that could not be read. The file of each says why."""
+    """Write the support bundle to `target`, and return the names of the parts that could not be read.
+
+    The file of such a part contains the error.
+    """
     missing = []
     with (
         Admin(servers) as admin,
@@ -53,7 +56,7 @@ def write_bundle(servers: Servers, target: BinaryIO) -> list[str]:
 
 
 def _broker_settings(admin: Admin) -> object:
-    """What differs from the defaults on each broker. Brokers do not send sensitive values."""
+    """Return the settings of each broker that differ from the defaults. Brokers do not send sensitive values."""
     found = admin.configs.describe_all(map(Resource.broker, admin.metadata(()).brokers))
     return {node.name: [one.row() for one in ones.values() if one.source != "default"] for node, ones in found.items()}
 

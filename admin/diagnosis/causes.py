@@ -1,4 +1,4 @@
-"""Why one partition has no leader, is under-replicated or does not move, and what to do."""
+"""Explains why a partition has no leader, is under-replicated or does not finish its move, and what to do about it."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
@@ -13,41 +13,43 @@ from .health import NODE_STATES
 
 @dataclass(frozen=True, slots=True)
 class Replica:
-    """What its node says of it, twice, with some seconds between."""
+    """The size, lag and copy rate of one replica, from two reports of its node about a second apart."""
 
     size: int
-    behind: int  # records to the high watermark
+    behind: int  # how many records it lacks up to the high watermark
     bytes_per_s: float = 0.0
-    error: str | None = None  # of the directory
+    error: str | None = None  # why its log directory is out of service
 
 
 @dataclass(frozen=True, slots=True)
 class Facts:
-    """What is known of one partition. `explain.read_facts` gathers it."""
+    """The observed state of one partition and its nodes, from which findings are derived. `explain.read_facts` gathers it."""
 
     name: str  # TOPIC:PARTITION
     leader: int | None
     replicas: Sequence[int]
     in_sync: Sequence[int]
     nodes: Mapping[int, str]  # their states, as in `cluster status`
-    complaint: str | None = None  # without a quorum
+    complaint: str | None = None  # why there is no quorum; None if there is one
     move: Move | None = None
-    found: Mapping[int, Replica] = field(default_factory=dict)  # of the nodes that respond
+    found: Mapping[int, Replica] = field(default_factory=dict)  # by node id, for the nodes that respond
     throttles: Mapping[int, int] = field(default_factory=dict)  # bytes per second for this partition
     min_in_sync: int = 1
     slow: Mapping[int, str] = field(default_factory=dict)  # nodes on probation, with the evidence
 
     @property
     def place(self) -> str:
+        """The partition's name as messages show it: TOPIC-NUMBER."""
         return with_hyphen(self.name)
 
 
 def causes(facts: Facts) -> list[str]:
+    """Return the text of each finding about a partition, the most important first."""
     return [one.text for one in partition_findings(facts)]
 
 
 def partition_findings(facts: Facts) -> list[Finding]:
-    """The most important comes first."""
+    """Diagnose a partition's leader, replicas and move, and return the findings, the most important first."""
     found = [Finding("no_quorum", "error", f"Nothing can change: {facts.complaint}")] if facts.complaint else []
     found += _no_leader(facts) if facts.leader is None else ()
     found += [_replica(facts, node) for node in facts.replicas if node not in facts.in_sync]
@@ -59,6 +61,8 @@ def partition_findings(facts: Facts) -> list[Finding]:
 
 
 def _no_leader(facts: Facts) -> Iterator[Finding]:
+    """Yield findings that explain why the partition has no leader, and how it can get one."""
+
     def no_leader(rest: str, guess: str | None = None) -> Finding:
         return Finding("no_leader", "error", f"{facts.place} has no leader{rest}", guess=guess)
 
@@ -88,7 +92,7 @@ def _no_leader(facts: Facts) -> Iterator[Finding]:
 
 
 def _replica(facts: Facts, node: int) -> Finding:
-    """Of one that is not in sync. That is expected of a new replica of a move, while it copies."""
+    """Explain why the replica on `node` is not in sync. A new replica of a move is expected to lag while it copies."""
 
     def behind(rest: str, severity: Severity = "warning", *, guess: str | None = None, advice: str | None = None) -> Finding:
         observed = f"The replica on node {node} is not in sync{rest}"
@@ -126,7 +130,7 @@ def _replica(facts: Facts, node: int) -> Finding:
 
 
 def _whole(facts: Facts) -> int:
-    """The size of a replica that has everything."""
+    """Return the size in bytes of the largest in-sync replica."""
     return max((one.size for node, one in facts.found.items() if node in facts.in_sync), default=0)
 
 
@@ -149,7 +153,10 @@ def _move(facts: Facts) -> Iterator[Finding]:
 
 
 def _min_in_sync(facts: Facts) -> Iterator[Finding]:
-    """A topic with fewer replicas than the setting demands needs all of them. New replicas of a move do not count yet."""
+    """Yield an error if too few replicas are in sync for writes with acks=all.
+
+    A topic with fewer replicas than `min.insync.replicas` needs all of them. New replicas of a move do not count yet.
+    """
     settled = len(facts.replicas) - (len(facts.move.adding) if facts.move else 0)
     needed, there = min(facts.min_in_sync, settled), len(facts.in_sync)
     if there < needed and facts.leader is not None:
@@ -158,6 +165,7 @@ def _min_in_sync(facts: Facts) -> Iterator[Finding]:
 
 
 def _preferred(facts: Facts) -> Iterator[Finding]:
+    """Yield a finding if the preferred replica is in sync, but another one leads."""
     preferred = facts.replicas[0]
     if facts.leader not in (None, preferred) and preferred in facts.in_sync and facts.move is None:
         observed = f"The preferred leader is node {preferred}, not {facts.leader}."
@@ -165,4 +173,5 @@ def _preferred(facts: Facts) -> Iterator[Finding]:
 
 
 def _state(facts: Facts, node: int) -> str:
+    """Describe the condition of a node as the end of a sentence, such as "is down"."""
     return NODE_STATES.get(facts.nodes.get(node, ""), "is in service" if facts.nodes.get(node) == "up" else "is not in service")

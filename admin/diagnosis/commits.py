@@ -1,6 +1,7 @@
-"""When a group has committed, advanced, and got members. No response says that, but the records of `__consumer_offsets` do.
+"""Reads from `__consumer_offsets` when a group committed, advanced and gained members. No Kafka API reports these times.
 
-Their format is Apache Kafka's. A key begins with its type and the group; that of an offset continues with topic and partition.
+The records have Apache Kafka's format. A key begins with its type and the group. The key of an offset continues with topic and
+partition.
 """
 
 import contextlib
@@ -16,7 +17,7 @@ from quorumlog.admin.records.reading import Reader
 from quorumlog.wire.ids import TopicPartition
 
 TOPIC = "__consumer_offsets"
-SEARCHED = 20_000  # last records of the group's partition
+SEARCHED = 20_000  # how many records are read from the end of the group's partition
 QUIET_S = 10.0
 REPEAT_MS = 60_000  # a client that commits an unchanged offset again does so within this time
 OFFSET_KEYS, GENERATION_KEY, MEMBER_KEY = (0, 1), 2, 5
@@ -25,7 +26,10 @@ SHORT, INT, LONG = struct.Struct(">h"), struct.Struct(">i"), struct.Struct(">q")
 
 @dataclass(slots=True)
 class Commits:
-    """The first and the last commit of a partition's current offset, and the first join after the first. Unix milliseconds."""
+    """The times at which a group first and last committed its current offset of one partition, in Unix milliseconds.
+
+    `joined_ms` is the first time that a member joined after the first commit.
+    """
 
     offset: int
     first_ms: int
@@ -35,7 +39,10 @@ class Commits:
 
 
 def read_commits(admin: Admin, group: str, topics: Mapping[str, Topic]) -> dict[TopicPartition, Commits]:
-    """As far as they are found. Empty if this client may not read the topic."""
+    """Return a group's commit times for each partition, from the latest records of `__consumer_offsets`.
+
+    Return an empty result if this client cannot read that topic.
+    """
     found: dict[TopicPartition, Commits] = {}
     if TOPIC not in topics:
         return found
@@ -50,12 +57,13 @@ def read_commits(admin: Admin, group: str, topics: Mapping[str, Topic]) -> dict[
                 if (key := message.key()) and (value := message.value()):
                     with contextlib.suppress(struct.error, UnicodeDecodeError):  # a format that is not known
                         _add(found, group, key, value, time_ms, began_ms=began_ms)
-    except AdminError:  # the older commits alone would look like a group that stands still
+    except AdminError:  # the older commits alone would look like a group that makes no progress
         return {}
     return found
 
 
 def _add(found: dict[TopicPartition, Commits], group: str, key: bytes, value: bytes, time_ms: int, *, began_ms: int) -> None:
+    """Update the commit times with one record of `__consumer_offsets`: an offset commit, or a join."""
     if (place := committed_place(key, group)) is not None:
         offset = LONG.unpack_from(value, SHORT.size)[0]
         if place not in found or found[place].offset != offset:
@@ -67,7 +75,11 @@ def _add(found: dict[TopicPartition, Commits], group: str, key: bytes, value: by
 
 
 def _is_join(key: bytes, value: bytes, group: str) -> bool:
-    """A classic generation without members has no protocol, which follows its type of protocol and its number."""
+    """Return whether a record of `__consumer_offsets` shows that a member has joined the group.
+
+    The record of a classic generation names a protocol only if it has members. That field follows the protocol type and the
+    generation number.
+    """
     kind = SHORT.unpack_from(key)[0]
     if kind not in (GENERATION_KEY, MEMBER_KEY) or _text(key, SHORT.size)[0] != group:
         return False
@@ -75,7 +87,7 @@ def _is_join(key: bytes, value: bytes, group: str) -> bool:
 
 
 def committed_place(key: bytes | None, group: str) -> TopicPartition | None:
-    """The partition whose offset such a record has; None for another group, and for records of other kinds."""
+    """Return the partition named in the key of an offset commit of `group`, or None for any other key."""
     if key is None or len(key) < 2 or SHORT.unpack_from(key)[0] not in OFFSET_KEYS:
         return None
     name, start = _text(key, SHORT.size)
@@ -86,13 +98,13 @@ def committed_place(key: bytes | None, group: str) -> TopicPartition | None:
 
 
 def _text(data: bytes, start: int) -> tuple[str, int]:
-    """The text, and where the next field begins."""
+    """Decode the length-prefixed string at `start`, and return it with the position of the next field."""
     end = start + SHORT.size + SHORT.unpack_from(data, start)[0]
     return bytes(data[start + SHORT.size : end]).decode(), end
 
 
 def java_hash(text: str) -> int:
-    """The absolute value of Java's String.hashCode, as Kafka computes it: it selects the partition of a group."""
+    """Return the absolute value of Java's String.hashCode, with which Kafka selects a group's coordinator partition."""
     value = 0
     for (unit,) in struct.iter_unpack(">H", text.encode("utf-16-be")):
         value = (31 * value + unit) & 0xFFFFFFFF

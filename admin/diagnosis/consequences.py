@@ -1,4 +1,4 @@
-"""What a change of a topic does to its records and its clients, as sentences for a preview."""
+"""Describes what a change of a topic would do to its records and its clients, as sentences for a preview."""
 
 import time
 from collections.abc import Iterator, Mapping
@@ -21,7 +21,10 @@ UNCLEAN = "unclean.leader.election.enable"
 
 
 def before_and_after(admin: Admin, topic: str, changes: Values) -> tuple[Values, Values]:
-    """All settings of a topic, now and with changes. In `changes`, None resets a setting. Raises AdminError."""
+    """Return all settings of a topic as they are now, and as they would be after `changes`.
+
+    In `changes`, None resets a setting. Raises AdminError.
+    """
     found = admin.configs.documented(Resource.topic(topic))
     inherited = {name: one.inherited for name, one in found.items() if one.inherited is not None}
     defaults: Values = {}
@@ -35,7 +38,10 @@ def before_and_after(admin: Admin, topic: str, changes: Values) -> tuple[Values,
 
 
 def of_settings(admin: Admin, topic: Topic, old: Values, new: Values) -> list[str]:
-    """`old` and `new` have all settings of the topic. Raises AdminError."""
+    """Return warnings about what a change of settings would delete or put at risk.
+
+    `old` and `new` have all settings of the topic. Raises AdminError.
+    """
     unknown = [name for name, value in new.items() if value is None and old.get(name) is not None]
     found = [f"The cluster does not report its value of {name}, so the effect is not known." for name in unknown]
     if (limit_ms := _tighter(old, new, "retention.ms")) is not None:
@@ -53,13 +59,13 @@ def of_settings(admin: Admin, topic: Topic, old: Values, new: Values) -> list[st
 
 
 def of_creation(replication_factor: int | None, settings: Values) -> list[str]:
-    """`settings` are those that the new topic gets of its own."""
+    """Return warnings about the availability and durability of a new topic. `settings` are those set on the topic itself."""
     alone = ["With one replica, the topic is unavailable while its node is down, and is lost with that node's disk."]
     return alone * (replication_factor == 1) + list(_of_safety(replication_factor or 0, settings))
 
 
 def of_more_partitions(settings: Values) -> list[str]:
-    """`settings` are those of the topic, as far as they are known."""
+    """Return warnings about adding partitions to a topic. `settings` are those of the topic, as far as they are known."""
     found = [
         "Afterwards, a key may belong to another partition. Consumers may then read its new records before its old ones.",
         "The number of partitions cannot be reduced again.",
@@ -70,13 +76,13 @@ def of_more_partitions(settings: Values) -> list[str]:
 
 
 def of_deduplication(settings: Values) -> list[str]:
-    """What more partitions do to it."""
+    """Return a warning that added partitions can let duplicates through, if the topic deduplicates."""
     warning = "Each partition deduplicates by itself. A duplicate that goes to another partition is stored."
     return [warning] if _number(settings, "quorumlog.dedup.window.ms") else []
 
 
 def of_cancellations(admin: Admin, settings: Values) -> list[str]:
-    """What more partitions do to those of delayed records. Raises AdminError."""
+    """Return a warning if added partitions could make cancellations miss their delayed records. Raises AdminError."""
     if settings.get(DELAY_ENABLE) != "true" or admin.features.level() >= CANCELLATIONS_BY_KEY.level:
         return []
     return [
@@ -86,6 +92,7 @@ def of_cancellations(admin: Admin, settings: Values) -> list[str]:
 
 
 def _of_safety(replicas: int, settings: Values) -> Iterator[str]:
+    """Yield warnings about settings that endanger availability or acknowledged records."""
     needed = _number(settings, MIN_IN_SYNC)
     if needed is not None and needed >= replicas > 1:
         yield f"With {MIN_IN_SYNC}={needed} and {counted(replicas, 'replica')}, writes with acks=all fail while one node is down."
@@ -96,12 +103,13 @@ def _of_safety(replicas: int, settings: Values) -> Iterator[str]:
 
 
 def _tighter(old: Values, new: Values, name: str) -> int | None:
-    """The new limit of retention, if it deletes records that the old one keeps."""
+    """Return the new value of the retention limit `name` if it deletes records that the old one keeps, otherwise None."""
     before, after = (_number(one, name) if _has_policy(one, "delete") else None for one in (old, new))
     return after if after is not None and after >= 0 and (before is None or not 0 <= before <= after) else None
 
 
 def _older_than(admin: Admin, topic: Topic, time_ms: int) -> int:
+    """Return how many offsets of a topic precede the first record at or after `time_ms`, summed over its partitions."""
     logs = read_logs(admin, topic.places(), {topic.name: topic})
     kept, _ = partly(lambda: admin.topics.offsets(logs.ends, max(0, time_ms)))  # a negative time has another meaning
     return sum(max(0, (logs.ends[place] if first is None else first) - logs.starts[place]) for place, first in kept.items())

@@ -1,4 +1,4 @@
-"""Whether a node can be stopped now: the reasons against it."""
+"""Checks whether a node can be stopped now, and lists the reasons against it."""
 
 from collections.abc import Collection, Iterable, Mapping
 from typing import Any, NamedTuple
@@ -19,17 +19,23 @@ REPORT_TIMEOUT_S = 5.0  # a node waits up to 3 s for the new leaders
 
 
 class Verdict(NamedTuple):
+    """The result of checking whether a node can be stopped: reasons that forbid the stop, and warnings that do not."""
+
     reasons: list[str]
     warnings: list[str]  # they do not forbid the stop
     is_waiting: bool = False  # for jobs of tenants: they get the time that the operator grants, and no more
 
     @property
     def is_final(self) -> bool:
+        """True if the node can be stopped now: no reason forbids it, and there are no jobs to wait for."""
         return not self.reasons and not self.is_waiting
 
 
 def find_verdict(admin: Admin, node_id: int, *, is_strict: bool = False) -> Verdict:
-    """Unless `is_strict`, the topics and jobs of tenants are only warnings: one tenant must not hold back the restarts of all."""
+    """Check whether stopping a node would harm partitions, the metadata quorum or running queue jobs.
+
+    Unless `is_strict`, the topics and jobs of tenants cause only warnings: one tenant must not block restarts for all others.
+    """
     reasons, warnings, _ = of_partitions = _of_partitions(admin, node_id)
     if is_strict and warnings:
         return Verdict(reasons + warnings, [])
@@ -42,7 +48,9 @@ def find_verdict(admin: Admin, node_id: int, *, is_strict: bool = False) -> Verd
 
 
 def verdict_of_jobs(admin: Admin, node_id: int) -> Verdict:
-    """The jobs of queues hold back only a drained node, because others hand out new ones.
+    """Check whether stopping a node could make running queue jobs run again.
+
+    Jobs forbid the stop only of a drained node, because any other node keeps delivering new ones.
 
     Jobs from other former leaders count, too: a stop makes clients read the metadata, and then drop these acknowledgments.
     """
@@ -69,13 +77,16 @@ def verdict_of_jobs(admin: Admin, node_id: int) -> Verdict:
 
 
 def find_reasons(admin: Admin, node_id: int) -> list[str]:
-    """Empty if no partition needs the node, not even that of a tenant. Raises AdminError."""
+    """Return the reasons why partitions, including those of tenants, or the quorum still need a node. Raises AdminError."""
     reasons, warnings, _ = _of_partitions(admin, node_id)
     return reasons + warnings
 
 
 def _of_partitions(admin: Admin, node_id: int) -> Verdict:
-    """Raises AdminError for an unknown node, and if a setting that matters cannot be read."""
+    """Check whether partitions or the metadata quorum need a node.
+
+    Raises AdminError for an unknown node, and if a setting that matters cannot be read.
+    """
     state = read_state(admin)
     if state.complaint:
         return Verdict([state.complaint], [])
@@ -100,7 +111,7 @@ def _of_partitions(admin: Admin, node_id: int) -> Verdict:
 
 
 def _needs_each_replica(topic: Topic, least: Mapping[str, int]) -> bool:
-    """Whether waiting is useless: all replicas are in sync, and yet a partition can spare none."""
+    """Return whether a topic is fully in sync and still has a partition with no spare replica, so that waiting is useless."""
     is_whole = all(len(one.in_sync) == len(one.replicas) for one in topic.partitions)
     return is_whole and any(len(one.replicas) <= least.get(topic.name, 1) for one in topic.partitions)
 
@@ -108,9 +119,10 @@ def _needs_each_replica(topic: Topic, least: Mapping[str, int]) -> bool:
 def reasons_against(
     node_id: int, topics: Iterable[Topic], least: Mapping[str, int], voters: Collection[int], up: Collection[int]
 ) -> list[str]:
-    """`least` has `min.insync.replicas` of topics; `voters` are all of the metadata quorum, and `up` the nodes that respond.
+    """Return the reasons not to stop a node: the quorum would lose its majority, or partitions their leader or acks=all.
 
-    A partition that refuses acks=all already does so whether the node stops or not.
+    `least` has `min.insync.replicas` by topic, `voters` is the voter set, and `up` has the nodes that respond. A partition that
+    already refuses acks=all is no reason: it does so whether the node stops or not.
     """
     waiting, lost, refusing = [], [], []
     for topic in topics:
@@ -133,6 +145,7 @@ def reasons_against(
 
 
 def _quorum(node_id: int, voters: Collection[int], up: Collection[int]) -> list[str]:
+    """Return a reason if the metadata quorum would have no majority without this node."""
     left, majority = len(set(voters) & set(up) - {node_id}), len(voters) // 2 + 1
     if node_id not in voters or left >= majority:
         return []

@@ -1,4 +1,4 @@
-"""How large the logs become before retention holds them, and when a disk is full."""
+"""Forecasts how large logs grow before retention limits them, and when a disk will be full."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -10,25 +10,25 @@ UNLIMITED = -1
 
 @dataclass(frozen=True, slots=True)
 class Log:
-    """One partition on its leader."""
+    """The size, age and retention limits of one partition's log: the input of the forecast."""
 
     size: int
     oldest_s: float | None  # age of its first record
     retention_ms: int = UNLIMITED
     retention_bytes: int = UNLIMITED
     is_compacted: bool = False  # and not deleted by age or size
-    total_size: int | None = None  # with what is only in the object store; the limits are then the local ones
+    total_size: int | None = None  # includes the bytes in the object store; the limits are then the local ones
 
     @property
     def per_day(self) -> float | None:
-        """Bytes that were written in a day, on average over all records; None if that is not known."""
+        """The average number of bytes written per day, or None if the log is too young or its age is unknown."""
         if not (size := self.total_size or self.size):
             return 0.0
         return None if self.oldest_s is None or self.oldest_s < AGE_MIN_S else size * DAY_S / self.oldest_s
 
     @property
     def limit(self) -> float | None:
-        """The size at which retention deletes as much as is written; None if it grows for ever, or nobody knows."""
+        """The size in bytes at which retention stops the log's growth, or None if there is no limit or it is unknown."""
         if self.is_compacted:
             return None
         by_age = self.per_day * self.retention_ms / 1000 / DAY_S if self.retention_ms >= 0 and self.per_day is not None else None
@@ -39,14 +39,14 @@ class Log:
 
 @dataclass(frozen=True, slots=True)
 class Growth:
-    """Bytes per day, until so many more are there (None: for ever)."""
+    """The growth of one log: its bytes per day, and how many more bytes retention allows (`room`; None if unlimited)."""
 
     per_day: float
     room: float | None
 
 
 def growth(logs: Sequence[Log]) -> list[Growth]:
-    """Of the logs that still grow."""
+    """Return the growth rate and the remaining room of each log that is still growing."""
     found = []
     for log in logs:
         rate, limit = log.per_day, log.limit
@@ -56,7 +56,11 @@ def growth(logs: Sequence[Log]) -> list[Growth]:
 
 
 def days_until(free: float, growing: Sequence[Growth]) -> float | None:
-    """When they have used so many bytes; None if retention stops them before."""
+    """Return the days until the growing logs have used `free` bytes, or None if retention stops them earlier.
+
+    Example: 100 bytes are free, and two logs grow by 10 a day. One has room for 20 more, the other has no limit. Together they
+    use 40 bytes in 2 days. The second uses the other 60 in 6 days, so the result is 8.
+    """
     days, rate = 0.0, sum(one.per_day for one in growing)
     for end, one in sorted(((one.room / one.per_day, one) for one in growing if one.room is not None), key=lambda pair: pair[0]):
         if rate * (end - days) >= free:

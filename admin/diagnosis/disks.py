@@ -1,4 +1,4 @@
-"""What fills the disks, and when they are full."""
+"""Reports which topics fill the disks, and forecasts when each disk will be full."""
 
 import time
 from collections import Counter
@@ -19,12 +19,15 @@ from .disk_forecast import Log, days_until, growth
 __all__ = ["NodeUsage", "TopicTiers", "TopicUsage", "Usage", "read_usage"]
 
 TOPICS_MAX = 20  # the largest ones
-AS_TOTAL = -2
+AS_TOTAL = -2  # as a local retention limit: the topic's total limit applies
 
 
 @dataclass(frozen=True, slots=True)
 class NodeUsage:
-    """One directory, in bytes. `full_in_days` is None if retention ends the growth before, or if that is not known."""
+    """The size, free space and log bytes of one data directory, with a forecast of when it is full.
+
+    `full_in_days` is None if retention stops the growth earlier, or if it is unknown.
+    """
 
     node: int
     directory: str
@@ -36,7 +39,10 @@ class NodeUsage:
 
 @dataclass(frozen=True, slots=True)
 class TopicUsage:
-    """The bytes of all replicas. What is not known is None. `tiers` is None unless the topic is tiered."""
+    """The disk usage and growth of one topic, in bytes of all replicas.
+
+    Unknown values are None. `tiers` is None unless the topic is tiered.
+    """
 
     topic: str
     size: int
@@ -49,14 +55,14 @@ class TopicUsage:
 
 @dataclass(frozen=True, slots=True)
 class Usage:
-    """The nodes that respond, and the largest topics."""
+    """The disk usage of the nodes that respond, and of the largest topics."""
 
     nodes: Sequence[NodeUsage]
     topics: Sequence[TopicUsage]
 
 
 def read_usage(admin: Admin) -> Usage:
-    """Raises AdminError."""
+    """Read the disk usage of each node and of the largest topics, and forecast its growth. Raises AdminError."""
     disks = [one for one in admin.logs.directories() if not one.error]
     totals, sizes = Counter[str](), dict[TopicPartition, int]()
     for disk in disks:
@@ -72,7 +78,7 @@ def read_usage(admin: Admin) -> Usage:
 def _logs(
     admin: Admin, names: Sequence[str], sizes: Mapping[TopicPartition, int]
 ) -> tuple[dict[TopicPartition, Log], dict[str, dict[int, Tier]]]:
-    """The partitions of these topics, with the age of their first records, and what retention does."""
+    """Return the size, age and retention limits of each partition of these topics, and the tiers of the tiered topics."""
     topics = admin.metadata(names).topics
     found, errors = partly(lambda: admin.configs.describe_all(map(Resource.topic, topics)))
     if refusals := [error for error in errors.values() if error.code is not ErrorCode.unknown_topic_or_partition]:
@@ -99,6 +105,7 @@ def _logs(
 
 
 def _local_limit(settings: Mapping[str, str], name: str) -> int:
+    """Return the retention limit that applies on disk: `local.NAME` if a tiered topic has one, otherwise NAME."""
     local = int(settings[f"local.{name}"]) if settings.get(ENABLE) == "true" else AS_TOTAL
     return int(settings[name]) if local == AS_TOTAL else local
 
@@ -122,5 +129,5 @@ def _topic(
 
 
 def _sum(values: Sequence[float | None]) -> int | None:
-    """None if one of them is not known."""
+    """Return the rounded sum, or None if there are no values or one is unknown."""
     return None if None in values or not values else round(sum(one or 0 for one in values))

@@ -1,4 +1,4 @@
-"""What the controller decided, and why. Each node remembers the latest changes, at most since its start."""
+"""Reads the controller's decisions and their reasons. Each node remembers only the latest ones, at most since its start."""
 
 import threading
 import time
@@ -23,7 +23,10 @@ KEPT_MAX = 5_000
 
 @dataclass(frozen=True, slots=True)
 class Event:
-    """`index` is that of the metadata log. `kind` is leader, in-sync, node, topic, setting, move or voters."""
+    """One change of the cluster's metadata, with its time and reason.
+
+    `index` is its position in the metadata log. `kind` is leader, in-sync, node, topic, setting, move or voters.
+    """
 
     index: int
     time_ms: int | None
@@ -43,7 +46,10 @@ class Event:
 
 
 def read_events(admin: Admin, since_ms: int = 0, *, follow: bool = False, observer: Observer = SILENT) -> Iterator[Event]:
-    """The events from a Unix time on, and with `follow` those that come. Another node continues if the first one fails."""
+    """Yield the controller's events since a Unix time, and with `follow` keep waiting for new ones.
+
+    If the node fails, the reading continues on another.
+    """
     name = NAME
     while True:
         page = _page(admin, name)
@@ -58,7 +64,7 @@ def read_events(admin: Admin, since_ms: int = 0, *, follow: bool = False, observ
 
 
 class Timeline:
-    """The latest events, for a caller that looks again and again. Several threads may use it."""
+    """A cache of the controller's latest events, for a caller that polls repeatedly. Several threads may use it."""
 
     def __init__(self, admin: Admin) -> None:
         self._admin = admin
@@ -67,7 +73,7 @@ class Timeline:
         self._events: deque[Event] = deque(maxlen=KEPT_MAX)
 
     def update(self) -> list[Event]:
-        """All that it keeps, oldest first. Only new events are requested."""
+        """Request the new events, and return all cached events, oldest first."""
         while True:
             page = _page(self._admin, name := self._next)
             with self._lock:
@@ -79,6 +85,7 @@ class Timeline:
 
 
 def _page(admin: Admin, name: str) -> Any:
+    """Request one page of events from any node. Raises Unsupported if the node is too old."""
     page = admin.transport.persist(partial(admin.configs.state, ALL_BROKERS, name))
     if page is None:
         raise Unsupported("the node does not know this request: its version is older")

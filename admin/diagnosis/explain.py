@@ -1,4 +1,4 @@
-"""Gathers the facts about one partition, from which `causes` says what is wrong with it."""
+"""Gathers the facts about one partition, from which `causes.py` derives what is wrong with it."""
 
 import time
 from collections.abc import Mapping, Sequence
@@ -18,7 +18,10 @@ THROTTLED, RATE = LISTS[1], RATES[1]  # of followers
 
 
 def read_facts(admin: Admin, place: TopicPartition) -> Facts:
-    """Takes a second if a replica lags. Raises AdminError."""
+    """Read the leader, replicas, move and throttles of a partition for its diagnosis.
+
+    This takes a second if a replica lags. Raises AdminError.
+    """
     state, topic = read_state(admin), admin.topics.describe(place.topic)
     topic.places([place.partition])
     partition, settings = topic.partitions[place.partition], admin.configs.of_topic(place.topic)
@@ -41,6 +44,7 @@ def read_facts(admin: Admin, place: TopicPartition) -> Facts:
 
 
 def _growing(admin: Admin, place: TopicPartition, nodes: Sequence[int]) -> dict[int, Replica]:
+    """Measure the replicas on these nodes twice, a second apart, and return each with its growth rate."""
     first, began_s = _replicas(admin, place, nodes), time.monotonic()
     time.sleep(GROWTH_INTERVAL_S)
     second, passed_s = _replicas(admin, place, nodes), time.monotonic() - began_s
@@ -50,7 +54,10 @@ def _growing(admin: Admin, place: TopicPartition, nodes: Sequence[int]) -> dict[
 
 
 def _replicas(admin: Admin, place: TopicPartition, nodes: Sequence[int]) -> Mapping[int, Replica]:
-    """A directory out of service lists nothing, so any of them may have the replica."""
+    """Return the size and lag of the partition's replica on each of these nodes.
+
+    A directory that is out of service lists no logs, so its error is reported for a node that lists the replica nowhere else.
+    """
     found: dict[int, Replica] = {}
     for directory in admin.logs.directories([place], nodes):
         if directory.error:
@@ -61,7 +68,7 @@ def _replicas(admin: Admin, place: TopicPartition, nodes: Sequence[int]) -> Mapp
 
 
 def _throttles(admin: Admin, listed: str, number: int, nodes: Sequence[int]) -> dict[int, int]:
-    """The rate of each of these nodes that is throttled for this partition."""
+    """Return the replication limit in bytes per second of each of these nodes that is throttled for the partition."""
     throttled = [node for node in nodes if listed.strip() == "*" or f"{number}:{node}" in listed.split(",")]
     found = admin.configs.describe_all(map(Resource.broker, throttled))
     return {int(node.name): int(rate) for node, one in found.items() if RATE in one and (rate := one[RATE].value)}

@@ -1,4 +1,4 @@
-"""A finding about a group or a partition. It keeps apart what was observed, what is guessed, and what to do."""
+"""The findings of a diagnosis. Each one separates what was observed, what is guessed, and what to do."""
 
 from collections.abc import Sequence
 from dataclasses import KW_ONLY, dataclass, field
@@ -12,7 +12,7 @@ SEVERITIES: Sequence[Severity] = ("error", "warning", "info", "ok")
 
 @dataclass(frozen=True, slots=True)
 class Reason:
-    """A text, with the partitions and the ids of the members that it is about."""
+    """One statement of a diagnosis, with the partitions and member ids that it concerns."""
 
     kind: str
     text: str
@@ -22,7 +22,10 @@ class Reason:
 
 @dataclass(frozen=True, slots=True)
 class Finding(Reason):
-    """`guess` is a cause that the cluster cannot see. The console has a button in the place of `command`."""
+    """A result of a diagnosis: an observation and its severity, optionally with a guessed cause, advice and a command.
+
+    `guess` is a cause that the cluster cannot observe. The console shows a button instead of `command`.
+    """
 
     text: str = field(init=False)
     severity: Severity
@@ -35,8 +38,8 @@ class Finding(Reason):
     members: Sequence[str] = ()
     nodes: Sequence[int] = ()
     offset: int | None = None  # of a record in the first partition
-    topic: str | None = None  # with the dead-letter records
-    setting: str | None = None  # of the group, which the advice would change
+    topic: str | None = None  # the topic that has the dead-letter records
+    setting: str | None = None  # the group setting that the advice would change
 
     @property
     def is_alarm(self) -> bool:
@@ -48,4 +51,5 @@ class Finding(Reason):
 
 
 def by_severity(findings: Sequence[Finding]) -> list[Finding]:
+    """Return the findings sorted by severity, errors first."""
     return sorted(findings, key=lambda one: SEVERITIES.index(one.severity))

@@ -1,4 +1,7 @@
-"""How many records groups have still to read, and since when. `quorumlog groups` prints the fields of the results as JSON."""
+"""Computes the lag of groups: how many records are unread, and for how long.
+
+`quorumlog groups` prints the fields of the results as JSON.
+"""
 
 import time
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
@@ -28,7 +31,7 @@ Offsets = Mapping[TopicPartition, int]
 
 @dataclass(frozen=True, slots=True)
 class Logs:
-    """Where partitions begin and end. One without a leader is missing."""
+    """The start and end offsets of partitions. Partitions without a leader are omitted."""
 
     starts: Offsets
     ends: Offsets
@@ -36,7 +39,7 @@ class Logs:
 
 @dataclass(frozen=True, slots=True)
 class Summary:
-    """`members` is None if the user may not describe the group."""
+    """The type, state, member count and total lag of one group. `members` is None if the user may not describe the group."""
 
     group: str
     type: str
@@ -47,16 +50,17 @@ class Summary:
 
 @dataclass(frozen=True, slots=True)
 class TimedSummary(Summary):
-    """`waiting_s` is the age of the oldest unread record; None if it is not known."""
+    """A group's summary with `waiting_s`, the age of its oldest unread record (None if unknown)."""
 
     waiting_s: float | None
 
 
 @dataclass(frozen=True, slots=True)
 class PartitionLag:
-    """A group in one partition. Without a leader, `log_end` and `lag` are None. `committed` is a share group's start offset.
+    """The committed offset, lag and assigned member of a group in one partition.
 
-    `lag` counts records if the nodes report them (lags.py), and otherwise offsets.
+    Without a leader, `log_end` and `lag` are None. For a share group, `committed` is the start offset. `lag` counts records if
+    the nodes report them, and otherwise offsets.
     """
 
     topic: str
@@ -73,7 +77,7 @@ class PartitionLag:
 
 @dataclass(frozen=True, slots=True)
 class Owner:
-    """A member. Its partitions are written as TOPIC:NUMBER."""
+    """A member of a group, with its assigned partitions as TOPIC:NUMBER."""
 
     member: str
     instance: str | None
@@ -92,7 +96,7 @@ SomePosition = TypeVar("SomePosition", bound=PartitionLag)
 
 @dataclass(frozen=True, slots=True)
 class Description(Generic[SomeOwner, SomePosition]):
-    """One group, with all partitions of the topics that it reads."""
+    """The state and members of one group, with its lag in every partition of the topics that it reads."""
 
     group: str
     state: str
@@ -105,7 +109,10 @@ class Description(Generic[SomeOwner, SomePosition]):
 
 
 def summaries(admin: Admin, *, with_time: bool = False) -> list[Summary]:
-    """Each group with its members and its lag. With `with_time` each is a TimedSummary, for which records are read."""
+    """Return the state, member count and lag of every group.
+
+    With `with_time`, each result is a TimedSummary, which requires reading records.
+    """
     found, logs = overview(admin)
     results: list[Summary] = []
     for one, partitions in found:
@@ -120,7 +127,10 @@ def summaries(admin: Admin, *, with_time: bool = False) -> list[Summary]:
 def overview(
     admin: Admin, topics: Mapping[str, Topic] | None = None, *, in_offsets: bool = False
 ) -> tuple[list[tuple[Summary, list[PartitionLag]]], Logs]:
-    """Each group with its position in each partition that it reads, and the logs behind them. `topics` saves a request."""
+    """Return every group's summary with its lag per partition, and the start and end offsets of those partitions.
+
+    Passing `topics` saves a request. With `in_offsets`, the nodes are not asked to count the lag in records.
+    """
     listed = admin.groups.all()
     described, commits = _permitted(lambda: admin.groups.find_each(listed)), _permitted(lambda: admin.groups.commits(listed))
     topics = admin.topics.all() if topics is None else topics
@@ -142,12 +152,12 @@ def overview(
 
 
 def describe_group(admin: Admin, group: str) -> Description[Owner, PartitionLag]:
-    """Raises NotFound if there is no such group."""
+    """Return the state, the members and the lag per partition of one group. Raises NotFound if there is no such group."""
     return describe_with_logs(admin, group)[0]
 
 
 def describe_with_logs(admin: Admin, group: str) -> tuple[Description[Owner, PartitionLag], Logs, Mapping[str, Topic]]:
-    """The same, with the logs and the topics from which it was computed."""
+    """Return a group's description, with the log offsets and the topics from which it was computed."""
     found, topics = admin.groups.describe(group), admin.topics.all()
     starts = admin.shares.starts([group])[group] if found.type == SHARE else {}
     committed = {place: one.offset for place, one in starts.items()} or admin.groups.offsets(group)
@@ -163,7 +173,7 @@ def describe_with_logs(admin: Admin, group: str) -> tuple[Description[Owner, Par
 
 
 def read_logs(admin: Admin, places: Iterable[TopicPartition], topics: Mapping[str, Topic] | None = None) -> Logs:
-    """Partitions without a leader are left out, and not waited for. `topics` saves a request."""
+    """Read the start and end offsets of partitions, skipping those without a leader. Passing `topics` saves a request."""
     topics = admin.topics.all() if topics is None else topics
     led = {place for topic in topics.values() for place in topic.leaders()}
     starts = known_offsets(admin, sorted(led.intersection(places)), EARLIEST)
@@ -171,20 +181,26 @@ def read_logs(admin: Admin, places: Iterable[TopicPartition], topics: Mapping[st
 
 
 def known_offsets(admin: Admin, places: Iterable[TopicPartition], timestamp_ms: int, *, committed: bool = False) -> Offsets:
-    """As `Topics.offsets`, but only those that are available."""
+    """Look up offsets by timestamp as `Topics.offsets` does, but omit partitions that fail or have no such offset."""
     found, _ = partly(lambda: admin.topics.offsets(places, timestamp_ms, committed=committed))
     return {place: offset for place, offset in found.items() if offset is not None}
 
 
 def first_unread(servers: Servers, unread: Offsets) -> dict[TopicPartition, int]:
-    """When the record at each offset was written, in Unix milliseconds, as far as the records arrive soon."""
+    """Return the timestamp (Unix milliseconds) of the first record from each offset on.
+
+    Partitions whose record does not arrive within a few seconds are omitted.
+    """
     return look_ahead(servers, unread)[0]
 
 
 def look_ahead(
     servers: Servers, unread: Offsets, isolation: str = "read_committed"
 ) -> tuple[dict[TopicPartition, int], set[TopicPartition]]:
-    """The same, and the partitions that have no committed record from that offset on."""
+    """Fetch the first record from each offset on, and return the timestamps and the partitions that have no such record.
+
+    Timestamps are Unix milliseconds. A partition that does not respond within a few seconds is in neither result.
+    """
     if not unread:
         return {}, set()
     from quorumlog.admin.records.positions import ENDLESS, Span
@@ -205,13 +221,13 @@ def look_ahead(
 
 
 def unread_offsets(rows: Iterable[PartitionLag], logs: Logs) -> Offsets:
-    """The first unread offset of each partition that has one."""
+    """Return the first unread offset of each partition that has lag."""
     places = {row.place: row.committed for row in rows if row.lag}
     return {place: logs.starts[place] if committed is None else committed for place, committed in places.items()}
 
 
 def waiting_s(rows: Iterable[PartitionLag], written_ms: Mapping[TopicPartition, int], now_s: float) -> float | None:
-    """The time for which the oldest unread record has been waiting: 0 without one, None if it is not known."""
+    """Return the age in seconds of the oldest unread record: 0 if there is no lag, None if the age is unknown."""
     lagging = [row.place for row in rows if row.lag]
     known = [written_ms[place] for place in lagging if place in written_ms]
     if lagging and not known:
@@ -224,7 +240,7 @@ def lag_of(rows: Iterable[PartitionLag]) -> int:
 
 
 def _permitted(request: Callable[[], Mapping[str, Value]]) -> dict[str, Value]:
-    """Without the groups that the user may list, but not describe."""
+    """Run a request about several groups, and return its results without the groups that the user may not describe."""
     found, errors = partly(request)
     if others := [error for error in errors.values() if not error.is_not_permitted]:
         raise others[0]
@@ -232,13 +248,13 @@ def _permitted(request: Callable[[], Mapping[str, Value]]) -> dict[str, Value]:
 
 
 def _places_read(known: Collection[TopicPartition], topics: Mapping[str, Topic]) -> list[TopicPartition]:
-    """All partitions of the topics that a group reads: one in which it has committed nothing is read too."""
+    """Return all partitions of the topics that a group reads, including those in which it has committed nothing."""
     read = {place.topic for place in known} & topics.keys()
     return sorted({*known, *(place for name in read for place in topics[name].places())})
 
 
 def _position(place: TopicPartition, committed: Offsets, logs: Logs, owners: Mapping[TopicPartition, str]) -> PartitionLag:
-    """Where nothing is committed, everything is still to be read."""
+    """Compute a group's lag in one partition. Without a committed offset, the whole log counts as lag."""
     offset, end = committed.get(place), logs.ends.get(place)
     done = offset if offset is not None else logs.starts.get(place)
     lag = max(0, end - done) if done is not None and end is not None else None
@@ -246,12 +262,15 @@ def _position(place: TopicPartition, committed: Offsets, logs: Logs, owners: Map
 
 
 def _with_lags(rows: list[PartitionLag], starts: Mapping[TopicPartition, Start]) -> list[PartitionLag]:
-    """A share group may have finished records after its start offset."""
+    """Replace each lag by the one reported for a share group, which may have finished records after its start offset."""
     return [row if (start := starts.get(row.place)) is None or start.lag is None else replace(row, lag=start.lag) for row in rows]
 
 
 def _in_records(rows: list[PartitionLag], counted: Mapping[TopicPartition, int]) -> list[PartitionLag]:
-    """The nodes count after the offsets were read. Newer records must not make a lag larger than its offsets allow."""
+    """Replace lags in offsets by the record counts that the nodes report.
+
+    The nodes count after the offsets were read, so the smaller value is used: newer records must not increase the lag.
+    """
     return [replace(row, lag=min(row.lag, counted[row.place])) if row.lag and row.place in counted else row for row in rows]
 
 

@@ -1,4 +1,4 @@
-"""What holds a group back: its lag, with the times of its commits and of its first unread records, and the findings."""
+"""Explains a group's lag: gathers the times of its commits and of its first unread records, and derives the findings."""
 
 import time
 from collections.abc import Sequence
@@ -25,7 +25,10 @@ WATCH_S, WATCH_PAUSE_S = 6.0, 0.5  # by default, clients commit every 5 s
 
 @dataclass(frozen=True, slots=True)
 class Explanation:
-    """The most important finding comes first. `reasons` has the same findings, each with its parts."""
+    """The diagnosis of a group's lag: the findings, the most important first, and the description that they come from.
+
+    `findings` has only their texts, and `reasons` has the same findings as objects.
+    """
 
     findings: Sequence[str]
     group: TimedGroup
@@ -33,7 +36,11 @@ class Explanation:
 
 
 def explain_group(admin: Admin, group: str) -> Explanation:
-    """Raises AdminError. An offset that looks stuck is watched first: a record with an old timestamp may have just arrived."""
+    """Diagnose why a group lags.
+
+    An offset that looks stuck is watched for some seconds first, because a record with an old timestamp may have just arrived.
+    Raises AdminError.
+    """
     first = _explain(admin, group)
     stuck = {place for one in first.reasons if one.kind == "stuck" for place in one.partitions}
     offsets = {(row.place, row.committed) for row in first.group.partitions if row.place in stuck}
@@ -46,6 +53,7 @@ def explain_group(admin: Admin, group: str) -> Explanation:
 
 
 def _explain(admin: Admin, group: str) -> Explanation:
+    """Read a group's offsets, commit times and first unread records once, and derive the findings."""
     found, logs, topics = describe_with_logs(admin, group)
     stable = known_offsets(admin, logs.ends, LATEST, committed=True)
     commits = {} if found.type == SHARE else read_commits(admin, group, topics)
@@ -83,13 +91,17 @@ def _explain(admin: Admin, group: str) -> Explanation:
 
 
 def _with_sums(member: Owner, partitions: Sequence[TimedLag]) -> TimedOwner:
+    """Return a member with the total lag, the oldest unread record and the newest commit of its partitions."""
     waiting = max((one.waiting_s for one in partitions if one.waiting_s is not None), default=None)
     commit = min((one.last_commit_s for one in partitions if one.last_commit_s is not None), default=None)
     return TimedOwner(*(*astuple(member), lag_of(partitions), waiting, commit))
 
 
 def _transactions_began_ms(admin: Admin, places: Sequence[TopicPartition]) -> dict[TopicPartition, int]:
-    """Of the oldest open transaction of each partition. If no coordinator names it, the time of its last record."""
+    """Return the start time of the oldest open transaction of each partition.
+
+    If no coordinator knows a transaction, the time of its last record is used.
+    """
     try:
         opened = admin.transactions.open_on(places) if places else []
         owners = admin.transactions.owners(opened)

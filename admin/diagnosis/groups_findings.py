@@ -1,4 +1,4 @@
-"""Why a consumer group lags. The cluster sees commits, not the work of a member, so most causes are guesses."""
+"""Derives findings about why a consumer group lags. The cluster sees only commits, so most causes are guesses."""
 
 import math
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -37,41 +37,47 @@ STUCK = Finding(
 
 @dataclass(frozen=True, slots=True)
 class TimedLag(PartitionLag):
-    """`stable_end` is where the first open transaction begins. Times are seconds before now. What is not known is None.
+    """A group's lag in one partition, with the ages of its commits, its first unread record and any open transaction.
 
-    With `is_drained`, no committed record follows the offset. `unchanged_s` is the age of the offset, which a client may commit
-    again and again. `rejoined_s` is the time since a member first joined after that. `transaction_s` is the age of the open one.
+    Times are seconds before now. Unknown values are None.
     """
 
     log_start: int | None
-    stable_end: int | None
+    stable_end: int | None  # the last stable offset: where the first open transaction begins
     waiting_s: float | None
     last_commit_s: float | None
     has_leader: bool
-    is_drained: bool = False
-    unchanged_s: float | None = None
-    rejoined_s: float | None = None
-    transaction_s: float | None = None
+    is_drained: bool = False  # no committed record follows the group's offset
+    unchanged_s: float | None = None  # since the current offset was first committed; a client may commit it repeatedly
+    rejoined_s: float | None = None  # since a member first joined after that commit
+    transaction_s: float | None = None  # the age of the oldest open transaction
 
     @property
     def has_records(self) -> bool:
+        """True if the lag contains records that a consumer can read."""
         return bool(self.lag) and not self.is_drained
 
     @property
     def advances(self) -> bool:
+        """True if the committed offset has changed in the last minute."""
         return self.unchanged_s is not None and self.unchanged_s <= STUCK_S
 
     @property
     def still_s(self) -> float:
+        """The seconds for which the offset has not changed although a record was waiting."""
         return min(self.unchanged_s or 0, self.waiting_s or 0)
 
     @property
     def stands_still(self) -> bool:
+        """True if records have waited for over a minute without a change of the committed offset."""
         return self.has_records and self.still_s > STUCK_S
 
     @property
     def is_at_transaction(self) -> bool:
-        """A group that has passed the start of an open transaction reads uncommitted records, and does not wait."""
+        """True if the group has read up to an open transaction.
+
+        A group that has passed the start of an open transaction reads uncommitted records, and does not wait.
+        """
         if self.stable_end is None or self.stable_end >= (self.log_end or 0):
             return False
         if self.committed is None:
@@ -81,7 +87,7 @@ class TimedLag(PartitionLag):
 
 @dataclass(frozen=True, slots=True)
 class TimedOwner(Owner):
-    """A member with the sum of its lag, its oldest unread record and its newest commit."""
+    """A group member with its total lag, and the ages of its oldest unread record and of its newest commit."""
 
     lag: int
     waiting_s: float | None
@@ -94,11 +100,12 @@ Rows = Sequence[TimedLag]
 
 
 def findings(group: TimedGroup) -> list[str]:
+    """Return the text of each finding about a consumer group's lag, the most important first."""
     return [one.text for one in reasons(group)]
 
 
 def reasons(group: TimedGroup, withheld: Mapping[TopicPartition, bool] | None = None) -> list[Finding]:
-    """The most important comes first. `withheld` is as in `growth_reasons`."""
+    """Return the findings about a consumer group's lag, the most important first. `withheld` is as in `growth_reasons`."""
     rows, withheld = group.partitions, withheld or {}
     found = [*lost_records(group), *_ahead(rows), *open_transactions(rows)]
     if not group.members:
@@ -111,6 +118,7 @@ def reasons(group: TimedGroup, withheld: Mapping[TopicPartition, bool] | None = 
 
 
 def _fine(group: TimedGroup) -> str:
+    """Return the sentence that describes a group in which no problem was found."""
     if any(row.has_records for row in group.partitions):
         return f"{amount(group.lag, 'record waits', 'records wait')}, and no problem is visible."
     if group.lag:
@@ -120,10 +128,11 @@ def _fine(group: TimedGroup) -> str:
     return f"The group has no members, and has read everything.{_last_commit(group.partitions)}"
 
 
-# --- of groups of all types
+# --- findings for groups of all types
 
 
 def lost_records(group: TimedGroup) -> list[Finding]:
+    """Return findings about partitions without a leader, and about records deleted before the group read them."""
     return [*no_leader(group.partitions), *deleted_unread(group.partitions)]
 
 
@@ -134,7 +143,10 @@ def no_leader(rows: Rows) -> Iterator[Finding]:
 
 
 def deleted_unread(rows: Rows) -> Iterator[Finding]:
-    """A consumer that has read a whole transaction may commit the offset of its marker, which retention deletes later."""
+    """Yield a finding if committed offsets are below the log start, so that unread records may have been deleted.
+
+    A consumer that has read a whole transaction may commit the offset of its marker, which retention deletes later.
+    """
     if not (gone := [row for row in rows if row.committed is not None and row.committed < (row.log_start or 0)]):
         return
     count = sum((row.log_start or 0) - (row.committed or 0) for row in gone)
@@ -148,6 +160,7 @@ def deleted_unread(rows: Rows) -> Iterator[Finding]:
 
 
 def open_transactions(rows: Rows) -> Iterator[Finding]:
+    """Yield a finding if the group has reached an open transaction in any partition."""
     if held := [row for row in rows if row.is_at_transaction]:
         open_s = max((row.transaction_s for row in held if row.transaction_s is not None), default=None)
         observed = f"The group has reached an open transaction in {_named(held)}."
@@ -159,7 +172,10 @@ def open_transactions(rows: Rows) -> Iterator[Finding]:
 
 
 def growth_reasons(group: TimedGroup, withheld: Mapping[TopicPartition, bool]) -> list[Finding]:
-    """`withheld` has the new partitions that the group cannot get yet, and whether their topic is still growing."""
+    """Return a finding about new partitions that the group cannot read yet, because their topic grows in key order.
+
+    `withheld` maps each such partition to whether its topic is still growing.
+    """
     rows = [row for row in group.partitions if row.place in withheld]
     if growing := [row for row in rows if withheld[row.place]]:
         topic = growing[0].topic
@@ -170,10 +186,11 @@ def growth_reasons(group: TimedGroup, withheld: Mapping[TopicPartition, bool]) -
     return [_about(rows, Finding("growth", "info", observed))] if rows else []
 
 
-# --- of offsets
+# --- findings about offsets
 
 
 def _ahead(rows: Rows) -> Iterator[Finding]:
+    """Yield an error if a committed offset is beyond the end of its log."""
     if ahead := [row for row in rows if row.log_end is not None and (row.committed or 0) > row.log_end]:
         observed = f"The committed offset is beyond the end of the log: {_named(ahead)}."
         guess = "the offsets come from another cluster, or the log has lost records."
@@ -182,7 +199,10 @@ def _ahead(rows: Rows) -> Iterator[Finding]:
 
 
 def _without_progress(rows: Rows) -> Iterator[Finding]:
-    """A client hands out what it has prefetched of one partition before it continues with the next."""
+    """Yield findings about partitions whose offset does not change although records wait, one for each likely cause.
+
+    A member may only be busy: a client delivers what it has prefetched of one partition before it continues with the next.
+    """
     backlogs_s: dict[str | None, float] = {}  # the age of the oldest backlog in which each member advances
     for row in rows:
         if row.advances:
@@ -213,7 +233,7 @@ def _without_commit(rows: Rows) -> Iterator[Finding]:
 
 
 def _most_lag(group: TimedGroup) -> Iterator[Finding]:
-    """Most lag does not mean that a member is slow: it may get most records."""
+    """Yield a finding about the member with the most lag. That member need not be slow: it may receive the most records."""
     member = max(group.members, key=lambda one: one.lag)
     if not (own := [row for row in group.partitions if row.member == member.member and row.has_records]):
         return
@@ -229,7 +249,7 @@ def _most_lag(group: TimedGroup) -> Iterator[Finding]:
         yield _about(own, Finding("slowest", "info", observed))
 
 
-# --- of members
+# --- findings about members
 
 
 def _no_members(rows: Rows) -> Iterator[Finding]:
@@ -276,6 +296,7 @@ def _idle(group: TimedGroup) -> Iterator[Finding]:
 
 
 def _about(rows: Rows, finding: Finding) -> Finding:
+    """Return the finding with the partitions and members of these rows attached."""
     members = sorted({row.member for row in rows if row.member is not None})
     return replace(finding, partitions=[row.place for row in rows], members=members)
 

@@ -1,4 +1,4 @@
-"""Whether a cluster is healthy, and every reason why it is not."""
+"""Checks whether a cluster is healthy, and lists every reason why it is not."""
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
@@ -19,8 +19,8 @@ from .state import Condition, PartitionState, State, read_state
 
 __all__ = ["Health", "MirrorLag", "check_health"]
 
-TOPICS_MAX = 500  # whose settings are requested
-MIRROR_LAG_S = 60  # from which a lag is a warning
+TOPICS_MAX = 500  # the settings of at most this many topics are requested
+MIRROR_LAG_S = 60  # a greater lag is a warning
 LOSS_SHOWN_S = 86_400
 MIN_IN_SYNC = "min.insync.replicas"
 NODE_STATES: Mapping[str, str] = {
@@ -32,7 +32,7 @@ NODE_STATES: Mapping[str, str] = {
 
 @dataclass(frozen=True, slots=True)
 class MirrorLag:
-    """The sum over the partitions in records, and the greatest in time."""
+    """How far a mirror is behind its source: the records of all partitions, and the greatest delay of any partition."""
 
     records: int
     seconds: float
@@ -40,7 +40,10 @@ class MirrorLag:
 
 @dataclass(frozen=True, slots=True)
 class Health:
-    """The defaults are those of a cluster that does not answer. `under_replicated` has the replicas that are missing."""
+    """The result of a health check: whether the cluster is healthy, why not, and the affected nodes and partitions.
+
+    The defaults describe a cluster that does not respond. `under_replicated` has the replicas that are not in sync.
+    """
 
     healthy: bool
     reasons: Sequence[str]
@@ -54,11 +57,14 @@ class Health:
     moving: Mapping[TopicPartition, Sequence[int]] = field(default_factory=dict)
     slow: Mapping[int, str] = field(default_factory=dict)  # nodes on probation, with the evidence
     warnings: Sequence[str] = ()  # they do not make the cluster unhealthy
-    mirrors: Mapping[str, MirrorLag] = field(default_factory=dict, compare=False)  # another lag is no change of health
+    mirrors: Mapping[str, MirrorLag] = field(default_factory=dict, compare=False)  # a changed lag is no change of health
 
 
 def check_health(admin: Admin, nodes_min: int = 0) -> Health:
-    """Never raises: a cluster that does not answer is not healthy. `nodes_min` are to be up."""
+    """Check the cluster's quorum, nodes, partitions, object store and mirrors.
+
+    At least `nodes_min` nodes must be up. A cluster that does not respond is reported as unhealthy; AdminError is not raised.
+    """
     try:
         return health_of(admin, read_state(admin), nodes_min)
     except AdminError as error:
@@ -66,7 +72,7 @@ def check_health(admin: Admin, nodes_min: int = 0) -> Health:
 
 
 def health_of(admin: Admin, state: State, nodes_min: int = 0) -> Health:
-    """The same for a state that is known. Raises AdminError."""
+    """Check the health of a cluster whose state was already read, requesting what else is needed. Raises AdminError."""
     topics = [] if state.complaint else sorted({one.partition.topic for one in state.summary.not_whole})
     found = assess(state, min_in_sync(admin, topics[:TOPICS_MAX])[0], nodes_min)
     stores = {} if state.complaint else node_states(admin, sorted(state.up), STORE)
@@ -86,7 +92,10 @@ def health_of(admin: Admin, state: State, nodes_min: int = 0) -> Health:
 
 
 def _damaged_leaders(admin: Admin, nodes: Iterable[int]) -> list[str]:
-    """The metadata does not show them: a damaged replica stays the leader if no other one is complete."""
+    """Return a message for each node that leads damaged partitions.
+
+    The metadata does not show them: a damaged replica stays the leader if no other one is complete.
+    """
     return [
         f"node {node} leads {amount(found['led'], 'damaged partition')}, without a complete replica; its log has the names"
         for node, found in node_states(admin, nodes, reports.DAMAGE.name).items()
@@ -101,6 +110,7 @@ def _failing_subscriptions(admin: Admin, state: State) -> list[str]:
 
 
 def _lost_jobs(admin: Admin, nodes: Iterable[int]) -> list[str]:
+    """Return a warning if records were deleted in the last day before their share group finished them."""
     found = node_states(admin, nodes, reports.LOSSES.name).values()
     losses = [one for some in found for one in msgspec.convert(some, list[reports.Loss]) if one.age_s < LOSS_SHOWN_S]
     names = sorted({f"{one.group} (up to {amount(one.offsets, 'record')} of {one.topic})" for one in losses})
@@ -108,7 +118,10 @@ def _lost_jobs(admin: Admin, nodes: Iterable[int]) -> list[str]:
 
 
 def _mirror_warnings(mirror: Status) -> list[str]:
-    """A source that is down does not make this cluster unhealthy."""
+    """Return warnings about a mirror that is paused, failing or late.
+
+    A source that is down does not make this cluster unhealthy.
+    """
     if mirror.state == PAUSED:
         return ["it is paused"]
     is_late = mirror.lag_ms > MIRROR_LAG_S * 1000
@@ -116,16 +129,17 @@ def _mirror_warnings(mirror: Status) -> list[str]:
 
 
 def min_in_sync(admin: Admin, topics: Iterable[str]) -> tuple[dict[str, int], list[AdminError]]:
-    """`min.insync.replicas` of each topic, and the errors of those that are deleted or that the user may not see."""
+    """Return `min.insync.replicas` of each topic, and the errors for topics that are deleted or hidden from the user."""
     found, errors = partly(lambda: admin.configs.describe_all(map(Resource.topic, topics), [MIN_IN_SYNC]))
     values = {topic.name: int(one[MIN_IN_SYNC].value or 1) for topic, one in found.items() if MIN_IN_SYNC in one}
     return values, list(errors.values())
 
 
 def assess(state: State, least: Mapping[str, int], nodes_min: int = 0) -> Health:
-    """`least` has `min.insync.replicas` of topics, as far as it is known.
+    """Derive the health of the quorum, the nodes and the partitions from a state, without any request.
 
-    A partition that moves has more replicas than it needs until the new ones are in sync: that is no reason.
+    `least` has `min.insync.replicas` by topic, as far as it is known. New replicas of a move that are not in sync yet do not make
+    the cluster unhealthy.
     """
     summary, ill = state.summary, state.summary.not_whole
     leaderless = [one.partition for one in ill if one.leader is None]
@@ -168,6 +182,6 @@ def assess(state: State, least: Mapping[str, int], nodes_min: int = 0) -> Health
 
 
 def _settled(one: PartitionState, state: State) -> list[int]:
-    """The replicas that are to be in sync. The new ones of a move do not count yet."""
+    """Return the replicas that are expected to be in sync: all but those that a move is adding."""
     move = state.moves.get(one.partition)
     return [node for node in one.replicas if not move or node not in move.adding]

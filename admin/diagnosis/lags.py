@@ -15,7 +15,10 @@ SINGLE_REQUESTS_MAX = 20  # to each node, for a user who may not describe its se
 
 
 def counted_lags(admin: Admin, coordinators: Mapping[str, int | None]) -> dict[str, dict[TopicPartition, int]]:
-    """The lags of these groups, as far as their coordinators report them to this user. Empty with Apache Kafka."""
+    """Request from the coordinators the lag in records of these groups, by group and partition.
+
+    Lags that this user may not see are omitted. The result is empty with Apache Kafka.
+    """
     groups = defaultdict[int, list[str]](list)
     for group, node in coordinators.items():
         if node is not None:
@@ -30,8 +33,10 @@ def counted_lags(admin: Admin, coordinators: Mapping[str, int | None]) -> dict[s
 
 
 def _of_node(admin: Admin, node: int, groups: list[str]) -> list[GroupLag]:
+    """Request the lags of groups from their coordinator: all at once if permitted, otherwise group by group."""
+
     def report(resource: Resource) -> list[GroupLag] | None:
-        """None without the permission."""
+        """Request the lag report of a broker or a group. Return None if the user lacks the permission."""
         return if_permitted(lambda: admin.configs.state(resource, LAGS.name, node=node, timeout_s=TIMEOUT_S) or [])
 
     try:

@@ -1,4 +1,4 @@
-"""What happened between two snapshots of a cluster: where records were written, and which groups catch up."""
+"""Computes rates from two snapshots of a cluster: where records are written, and which groups catch up."""
 
 import time
 from collections.abc import Mapping, Sequence
@@ -13,7 +13,7 @@ from .groups import known_offsets, summaries
 
 @dataclass(frozen=True, slots=True)
 class Snapshot:
-    """`time_s` is that of a clock that never goes back. `lags` are those of groups."""
+    """The end offsets and leaders of partitions and the lags of groups at one time. `time_s` is from a monotonic clock."""
 
     time_s: float
     ends: Mapping[TopicPartition, int]
@@ -23,7 +23,7 @@ class Snapshot:
 
 @dataclass(frozen=True, slots=True)
 class NodeRate:
-    """Of the partitions that a node leads."""
+    """The records per second written to the partitions that one node leads."""
 
     node: int
     records_per_s: float
@@ -31,7 +31,7 @@ class NodeRate:
 
 @dataclass(frozen=True, slots=True)
 class PartitionRate:
-    """`partition` is TOPIC:NUMBER."""
+    """The records per second written to one partition. `partition` is TOPIC:NUMBER."""
 
     partition: str
     leader: int
@@ -40,7 +40,10 @@ class PartitionRate:
 
 @dataclass(frozen=True, slots=True)
 class GroupRate:
-    """`caught_up_in_s` is None for a group that does not catch up."""
+    """The lag of one group, its change per second, and the estimated time until it is zero.
+
+    `caught_up_in_s` is None for a group that does not catch up.
+    """
 
     group: str
     lag: int
@@ -50,7 +53,10 @@ class GroupRate:
 
 @dataclass(frozen=True, slots=True)
 class Rates:
-    """The heaviest partitions and groups come first. Idle partitions are left out."""
+    """The write rates of a cluster and the lag trends of its groups between two snapshots.
+
+    The heaviest partitions and groups come first. Idle partitions are left out.
+    """
 
     seconds: float
     records_per_s: float
@@ -60,14 +66,17 @@ class Rates:
 
 
 def take_snapshot(admin: Admin) -> Snapshot:
-    """Partitions whose leader does not respond are left out. Raises AdminError."""
+    """Read the current end offsets, leaders and group lags.
+
+    Partitions whose leader does not respond are left out. Raises AdminError.
+    """
     leaders = {place: leader for topic in admin.topics.all().values() for place, leader in topic.leaders().items()}
     ends = known_offsets(admin, leaders, LATEST)
     return Snapshot(time.monotonic(), ends, leaders, {one.group: one.lag for one in summaries(admin)})
 
 
 def rates(before: Snapshot, after: Snapshot) -> Rates:
-    """A partition that is not in the first snapshot has no rate yet."""
+    """Compute write rates and lag trends between two snapshots. A partition that is not in the first snapshot has no rate yet."""
     seconds = after.time_s - before.time_s
     assert seconds > 0, seconds
     written = {place: max(0, end - before.ends.get(place, end)) / seconds for place, end in after.ends.items()}

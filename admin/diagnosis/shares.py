@@ -1,4 +1,4 @@
-"""Why a share group lags: old locks, keys that block, limits, and dead-letter records that cannot be written."""
+"""Derives findings about why a share group lags: old locks, blocking keys, limits, and unwritable dead-letter records."""
 
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
@@ -24,7 +24,10 @@ LIMITS = {
 def share_reasons(
     group: TimedGroup, deliveries: Sequence[Deliveries], settings: Mapping[str, str] | None = None
 ) -> list[Finding]:
-    """The most important comes first. `settings` are those of the group, as far as they are known."""
+    """Return the findings about a share group's lag, the most important first.
+
+    `settings` are those of the group, as far as they are known.
+    """
     rows, settings = group.partitions, settings or {}
     # The offsets alone do not tell which of the deleted records were finished. Apache Kafka reports nothing else.
     found = [*no_leader(rows), *([*_deleted(deliveries)] or deleted_unread(rows)), *_letters(deliveries)]
@@ -49,6 +52,7 @@ def _deleted(deliveries: Sequence[Deliveries]) -> Iterator[Finding]:
 
 
 def _failed(deliveries: Sequence[Deliveries], settings: Mapping[str, str]) -> Iterator[Finding]:
+    """Yield a finding that counts the records that were rejected, reached the delivery limit or expired."""
     failed, expired = sum(one.failed for one in deliveries), sum(one.expired for one in deliveries)
     if failed or expired:
         observed = (
@@ -60,7 +64,7 @@ def _failed(deliveries: Sequence[Deliveries], settings: Mapping[str, str]) -> It
 
 
 def _busy_members(group: TimedGroup, deliveries: Sequence[Deliveries]) -> list[Finding]:
-    """Deliverable records wait in a partition that has one member, while another member in its topic has nothing to do."""
+    """Return warnings about members that alone read a partition with waiting records, while others of its topic are idle."""
     held = {one.place: one.in_flight + one.backing_off + one.waiting_for_key + one.archiving for one in deliveries}
     lagging = {row.place: row for row in group.partitions if row.has_records}
     readers = Counter(place for member in group.members for place in member.places)
@@ -90,13 +94,17 @@ def _busy_members(group: TimedGroup, deliveries: Sequence[Deliveries]) -> list[F
 
 
 def _letters(deliveries: Sequence[Deliveries]) -> Iterator[Finding]:
+    """Yield an error if dead-letter records cannot be written."""
     if stuck := [one for one in deliveries if one.dead_letters_problem]:
         count = amount(sum(one.archiving for one in stuck), "dead-letter record")
         yield Finding("dead_letters", "error", f"{count} cannot be written: {stuck[0].dead_letters_problem}.")
 
 
 def _keys(deliveries: Sequence[Deliveries]) -> Iterator[Finding]:
-    """To wait for a record that a member is working on is the purpose of the order by key."""
+    """Yield findings about the keys that block the most records.
+
+    Waiting for a record that a member is working on is the purpose of key ordering, so that is no warning.
+    """
     keys = sorted(((key, one) for one in deliveries for key in one.blocking_keys), key=lambda pair: -pair[0].waiting)
     for key, one in keys[:KEYS_MAX]:
         name = "One key" if key.key is None else f"Key {key.key!r}"
@@ -119,7 +127,10 @@ def _limits(deliveries: Sequence[Deliveries]) -> Iterator[Finding]:
 
 
 def _old_lock(deliveries: Sequence[Deliveries], settings: Mapping[str, str]) -> Iterator[Finding]:
-    """The duration of a lock says how long a job is expected to take."""
+    """Yield a finding about the oldest record lock, if it is at least 10 s old.
+
+    The lock duration says how long a job is expected to take, so a lock that has used most of it is a warning.
+    """
     locks = [(one.oldest_lock, one) for one in deliveries if one.oldest_lock is not None and one.oldest_lock.age_s >= OLD_LOCK_S]
     if not locks:
         return

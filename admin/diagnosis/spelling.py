@@ -1,4 +1,4 @@
-"""Names in ACLs and quotas that are valid, but that hardly any client or resource has: a rule with one would not apply.
+"""Detects likely misspellings in ACLs and quotas: names that are valid, but that hardly any client or resource has.
 
 Kafka's protocol accepts them all, and so does the node. Each function returns what is wrong, or None.
 """
@@ -10,6 +10,7 @@ from quorumlog.security.authorizer import address_of
 
 
 def of_acl(acl: Acl) -> str | None:
+    """Describe a likely mistake in an ACL's principal, resource name or host, or return None."""
     kind, _, user = acl.principal.partition(":")
     if kind != "User":
         return f"no client is {acl.principal!r}: each principal begins with User:"
@@ -21,6 +22,7 @@ def of_acl(acl: Acl) -> str | None:
 
 
 def of_user(name: str) -> str | None:
+    """Describe a likely mistake in a user name, or return None."""
     if re.match(r"(user|group):", name, re.IGNORECASE):
         return f"no user is named {name!r}: write NAME or User:NAME; there are no groups of users"
     if re.match(r"\w+=", name):  # the subject of a certificate
@@ -30,6 +32,7 @@ def of_user(name: str) -> str | None:
 
 
 def of_name(name: str) -> str | None:
+    """Describe what is wrong with a name that is empty, has surrounding blanks or contains `*`, or return None."""
     if not name:
         return "the name is empty"
     if name != name.strip():
@@ -38,6 +41,7 @@ def of_name(name: str) -> str | None:
 
 
 def of_address(text: str) -> str | None:
+    """Describe why `text` cannot be a client's IP address, or return None."""
     address = address_of(text)
     if address is None:
         return f"{text!r} is no IP address; the node resolves no names, and has no ranges"
@@ -45,6 +49,7 @@ def of_address(text: str) -> str | None:
 
 
 def _of_resource(acl: Acl) -> str | None:
+    """Describe a likely mistake in an ACL's resource name, or return None."""
     name, is_prefix = acl.resource_name, acl.pattern_type is PatternType.PREFIXED
     if name == WILDCARD:
         return "with --prefix, * means only names that begin with *; leave --prefix out" if is_prefix else None

@@ -1,4 +1,4 @@
-"""A whole cluster in numbers, from what its nodes say and from which of them answer."""
+"""Reads the state of a whole cluster, from its metadata and from probing which nodes respond."""
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -21,7 +21,7 @@ Condition = Literal["up", "fenced", "down", "no answer"]
 
 @dataclass(frozen=True, slots=True)
 class NodeState:
-    """The numbers count partitions."""
+    """The condition of one node, with the numbers of partitions that it leads, hosts and has in sync."""
 
     id: int
     address: str
@@ -33,7 +33,7 @@ class NodeState:
 
 @dataclass(frozen=True, slots=True)
 class PartitionState:
-    """Without a quorum, only nodes that answer count as the leader or as in sync."""
+    """The leader, replicas and ISR of one partition. Without a quorum, only responding nodes count as leader or as in sync."""
 
     partition: TopicPartition
     leader: int | None
@@ -43,7 +43,10 @@ class PartitionState:
 
 @dataclass(frozen=True, slots=True)
 class Summary:
-    """`not_whole` has the partitions that are under-replicated or have no leader, those of users first."""
+    """An overview of a cluster: its controller, its nodes, and the counts of its topics and partitions.
+
+    `not_whole` has the partitions that are under-replicated or have no leader, those of users first.
+    """
 
     cluster_id: str | None
     controller: int | None
@@ -58,7 +61,10 @@ class Summary:
 
 @dataclass(frozen=True, slots=True)
 class State:
-    """`complaint` says why there is no quorum. Moves and slow nodes are known only to a user who may describe the cluster."""
+    """The observed state of a cluster: its summary, topics, moves and slow nodes.
+
+    `complaint` says why there is no quorum. Moves and slow nodes are known only to a user who may describe the cluster.
+    """
 
     summary: Summary
     complaint: str | None = None
@@ -72,7 +78,7 @@ class State:
         return {node.id for node in self.summary.nodes if node.state == "up"}
 
     def node(self, node_id: int) -> NodeState:
-        """Raises NotFound for a node that is not registered."""
+        """Return the state of one node. Raises NotFound for a node that is not registered."""
         for node in self.summary.nodes:
             if node.id == node_id:
                 return node
@@ -80,7 +86,10 @@ class State:
 
 
 def read_state(admin: Admin) -> State:
-    """Raises AdminError if no node answers. Without a quorum, a client with `needs_quorum=False` gets the last known state."""
+    """Read the cluster's metadata, probe each node, and return the resulting state.
+
+    Raises AdminError if no node answers. Without a quorum, a client with `needs_quorum=False` gets the last known state.
+    """
     transport = admin.transport
     transport.renew_contact()
     metadata, brokers, contact = admin.metadata(), list(admin.nodes.all().values()), transport.contact()
@@ -104,7 +113,10 @@ def summarize(
     has_quorum: bool = True,
     uncounted: Sequence[int] = (),
 ) -> Summary:
-    """Without a quorum nobody takes a dead node out of the ISRs: only nodes that answer count then."""
+    """Build the overview of a cluster from its metadata and the set of responding nodes.
+
+    Without a quorum, no controller removes a dead node from the ISRs, so only nodes that are up count as leader or as in sync.
+    """
     conditions = {broker: _condition(broker, responding) for broker in sorted(brokers, key=lambda broker: broker.id)}
     lost = set() if has_quorum else {broker.id for broker, condition in conditions.items() if condition != "up"}
     topics = sorted(metadata.topics.values(), key=lambda topic: (topic.name.startswith(INTERNAL), topic.name))

@@ -1,4 +1,4 @@
-"""The push subscriptions that should deliver, and do not. They are warnings: a user's receiver is no part of the cluster."""
+"""Warns of push subscriptions that should deliver, but do not. The cluster stays healthy: a user's receiver is no part of it."""
 
 from collections import defaultdict
 
@@ -16,7 +16,10 @@ STOPPED = {
 
 
 def subscription_warnings(admin: Admin, state: State) -> list[str]:
-    """One for each cause. None while a request would wait for a node or a coordinator."""
+    """Return warnings about push subscriptions that do not deliver, one for each cause.
+
+    The check is skipped while its requests would have to wait for a node or a coordinator.
+    """
     if state.complaint or state.summary.leaderless or any(node.state == "no answer" for node in state.summary.nodes):
         return []
     try:
@@ -34,6 +37,7 @@ def subscription_warnings(admin: Admin, state: State) -> list[str]:
 
 
 def _cause(subscription: Subscription, *, has_gateway: bool) -> str | None:
+    """Return why a subscription does not deliver, or None if it works or was stopped on purpose."""
     if subscription.state != RUNNING:
         return STOPPED.get(subscription.state)
     if subscription.outage is not None:

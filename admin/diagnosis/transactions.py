@@ -1,4 +1,4 @@
-"""Open transactions as readers of committed records see them: where each one stops them, and whether it will end by itself."""
+"""Finds the open transactions that block readers of committed records, and the groups that read those partitions."""
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
@@ -12,8 +12,9 @@ from quorumlog.wire.ids import TopicPartition
 
 @dataclass(frozen=True, slots=True)
 class Barrier:
-    """An open transaction on one partition. `transactional_id` is None if no coordinator counts the partition, or if the user
-    may not describe the id.
+    """An open transaction on one partition, which blocks readers of committed records.
+
+    `transactional_id` is None if no coordinator lists the partition in a transaction, or if the user may not describe the id.
     """
 
     producer: Producer
@@ -22,7 +23,10 @@ class Barrier:
 
 
 def barriers(admin: Admin) -> tuple[list[Barrier], dict[TopicPartition, AdminError]]:
-    """Those of all partitions, and the partitions that could not be examined. Raises AdminError."""
+    """Return the open transactions of all partitions, and an error for each partition that could not be examined.
+
+    Raises AdminError.
+    """
     topics = admin.topics.all().values()
     led = {place for topic in topics for place in topic.leaders()}
     found, errors = partly(lambda: admin.transactions.producers_by_place(led))
@@ -36,6 +40,6 @@ def barriers(admin: Admin) -> tuple[list[Barrier], dict[TopicPartition, AdminErr
 
 
 def readers_of(admin: Admin, places: Iterable[TopicPartition]) -> Mapping[TopicPartition, Mapping[str, int]]:
-    """The committed offset of each group in these partitions. Groups that the user may not describe are left out."""
+    """Return the committed offset of each group in these partitions. Groups that the user may not describe are omitted."""
     commits, _ = partly(lambda: admin.groups.commits(admin.groups.all()))
     return {place: {group: held[place].offset for group, held in commits.items() if place in held} for place in places}

@@ -1,4 +1,4 @@
-"""Whether one partition gets most of a topic, because of which key, and which field would be a better key.
+"""Finds the partitions that get most of a topic's records, the keys that cause it, and fields that would be better keys.
 
 report.examine -> sample.pieces -> Reader.read -> SpaceSaving, Fields -> skew.verdict
 

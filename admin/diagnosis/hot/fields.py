@@ -1,4 +1,4 @@
-"""The fields of JSON values as keys that a topic could have had: how evenly each one would spread the records."""
+"""Evaluates the fields of JSON values as alternative record keys: how evenly would each one spread the records?"""
 
 import json
 import math
@@ -27,10 +27,10 @@ CODE = re.compile(r".*(Code|Ref|Sku|SKU)|(.*[_.-])?(code|ref|sku)")
 
 @dataclass(frozen=True, slots=True)
 class Candidate:
-    """One field as the key; shares are of all records."""
+    """The distribution that a topic would have if one JSON field were its key. Shares are fractions of all sampled records."""
 
     field: str
-    values: int  # about so many different ones
+    values: int  # the estimated number of distinct values
     heaviest: str
     heaviest_share: float
     empty_share: float  # these records would have no key, and go to any partition
@@ -41,6 +41,8 @@ class Candidate:
 
 @dataclass(slots=True)
 class _Field:
+    """The running statistics of one JSON field: its values, and the partitions that they would select."""
+
     partitions: list[int]
     values: SpaceSaving[str] = field(default_factory=lambda: SpaceSaving(COUNTERS))
     slots: bytearray = field(default_factory=lambda: bytearray(SLOTS))
@@ -62,13 +64,13 @@ class _Field:
             self.unfit += UNFIT.fullmatch(text) is not None
 
     def distinct(self) -> int:
-        """Linear counting (Whang et al., 1990): from the slots that are still free."""
+        """Estimate the number of distinct values from the slots that are still free (linear counting; Whang et al., 1990)."""
         free = self.slots.count(0)
         return round(-SLOTS * math.log(max(free, 1) / SLOTS))
 
 
 class Fields:
-    """Takes the sampled records one by one."""
+    """A collector of statistics on the top-level JSON fields of sampled records, to compare the fields as keys."""
 
     def __init__(self, partition_count: int) -> None:
         self._partition_count = partition_count
@@ -77,6 +79,7 @@ class Fields:
         self.objects = 0
 
     def add(self, key: bytes | None, value: bytes | None) -> None:
+        """Count one record and, if its value is a JSON object, the values of its fields."""
         self.records += 1
         try:
             found = json.loads(value or b"null")
@@ -97,7 +100,7 @@ class Fields:
                 one.add(str(content), key)
 
     def candidates(self) -> list[Candidate]:
-        """The most even one first."""
+        """Return each field's evaluation as a key, the one that spreads the records most evenly first."""
         found = [_candidate(name, one, self.records, self.objects) for name, one in self._fields.items() if one.values.total]
         return sorted(found, key=lambda one: one.largest_partition)
 
@@ -118,7 +121,7 @@ def _candidate(name: str, one: _Field, records: int, objects: int) -> Candidate:
 
 
 def proposed(candidates: Sequence[Candidate], partition_count: int) -> list[str]:
-    """Fields that would spread the records evenly and still keep together what belongs together, the likeliest ones."""
+    """Return the names of up to three fields that would be better keys: they spread records evenly, and look like identifiers."""
     if partition_count == 1:
         return []
     even = [one for one in candidates if one.is_fit and not one.is_key and one.largest_partition <= even_limit(partition_count)]
@@ -127,6 +130,7 @@ def proposed(candidates: Sequence[Candidate], partition_count: int) -> list[str]
 
 
 def _rank(name: str) -> int:
+    """Rank a field by how much its name suggests a key: 0 for an id, 1 for a code, 2 for anything else."""
     if IDENTITY.fullmatch(name):
         return 0
     return 1 if CODE.fullmatch(name) else 2

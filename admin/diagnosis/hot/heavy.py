@@ -1,8 +1,10 @@
-"""The heaviest items of a stream, in memory that does not grow with the stream.
+"""Finds the heaviest items of a stream in constant memory.
 
 Space-Saving (Metwally, Agrawal, El Abbadi, 2005): there is a fixed number of counters. An item without a counter takes over the
 lightest one and continues from its count. Therefore a count is never too low, and every item with more than total / capacity
 has a counter.
+
+Example with two counters: after a, a, b the counts are a=2 and b=1. Then c takes over the counter of b: c=2, with an error of 1.
 """
 
 import heapq
@@ -16,13 +18,15 @@ Item = TypeVar("Item", bound=Hashable)
 
 @dataclass(frozen=True, slots=True)
 class Heavy(Generic[Item]):
+    """A frequent item of a stream, with its estimated count and the maximum error of that estimate."""
+
     item: Item
     count: int  # never less than the true one
     error: int  # and at most this much more
 
 
 class SpaceSaving(Generic[Item]):
-    """Counts items by weight. `total` is exact."""
+    """An approximate counter of the heaviest items of a stream, with a fixed number of counters. `total` is exact."""
 
     def __init__(self, capacity: int) -> None:
         assert capacity > 0, capacity
@@ -45,12 +49,12 @@ class SpaceSaving(Generic[Item]):
         heapq.heappush(self._heap, (taken_over + weight, next(self._serial), item))
 
     def heaviest(self, count: int) -> list[Heavy[Item]]:
-        """The heaviest items, the first one leading."""
+        """Return the `count` items with the highest estimated weight, in descending order."""
         found = heapq.nlargest(count, self._counts.items(), key=lambda one: one[1])
         return [Heavy(item, weight, self._errors[item]) for item, weight in found]
 
     def _drop_lightest(self) -> int:
-        """Its count."""
+        """Remove the item with the lowest count, and return that count."""
         while True:
             count, serial, item = self._heap[0]
             current = self._counts[item]

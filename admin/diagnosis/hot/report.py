@@ -1,4 +1,4 @@
-"""What a sample of a topic's records says about its partitions and keys."""
+"""Samples a topic's records, and reports how they are spread over partitions and keys."""
 
 from collections import Counter
 from collections.abc import Mapping, Sequence
@@ -25,7 +25,7 @@ SETTINGS = {"queued.min.messages": 1000}  # by default, 100,000 records would be
 
 @dataclass(frozen=True, slots=True)
 class Share:
-    """What one partition has of the topic."""
+    """One partition's share of a topic's records and bytes, and whether that makes it hot."""
 
     partition: int
     records: int
@@ -36,7 +36,10 @@ class Share:
 
 @dataclass(frozen=True, slots=True)
 class Report:
-    """`fields` and `proposed` are None unless fields were compared. `without_key` is a share."""
+    """The distribution of a topic's records over partitions and keys, with a verdict on hot partitions.
+
+    `fields` and `proposed` are None unless fields were compared. `without_key` is a fraction of the sample.
+    """
 
     topic: str
     records: int
@@ -51,7 +54,7 @@ class Report:
 
 @dataclass(slots=True)
 class _Tally:
-    """What the sampled records add up to."""
+    """The running counts of the sampled records, by partition, key and JSON field."""
 
     weighs_bytes: bool
     fields: Fields | None
@@ -75,7 +78,11 @@ class _Tally:
 def examine(
     admin: Admin, topic: str, since: Goal = EARLIEST, *, sample: int = SAMPLE, by_bytes: bool = False, by_field: bool = False
 ) -> Report:
-    """Reads about `sample` records, and commits nothing. With `by_field`, the fields of JSON values are compared as keys."""
+    """Sample a topic, and report its hot partitions and heaviest keys.
+
+    About `sample` records are read, and no offset is committed. With `by_bytes`, keys are weighted by the size of their records.
+    With `by_field`, the fields of JSON values are compared as alternative keys.
+    """
     found = spans(admin, admin.topics.describe(topic).places(), since)
     tally = _Tally(by_bytes, Fields(len(found)) if by_field else None)
     with Reader(admin.servers, SETTINGS) as reader:
@@ -86,7 +93,7 @@ def examine(
 
 
 def proposal(report: Report) -> list[str]:
-    """Sentences about a better key, which follow the verdict."""
+    """Return sentences that suggest a better key, to be printed after the verdict."""
     is_hot = any(one.is_hot for one in report.partitions)
     if not report.sampled:
         return []
@@ -131,7 +138,7 @@ def _heavy_key(key: bytes, partition: int, share: float) -> HeavyKey:
 
 
 def _loads(counts: Mapping[int, int], tally: _Tally) -> list[Load]:
-    """The sizes of records are those of the sample; their numbers are known."""
+    """Return each partition's share of the records and bytes. The bytes are extrapolated from the sample."""
     sizes = {number: count * _share(tally.sizes[number], tally.records[number]) for number, count in counts.items()}
     records, size = sum(counts.values()), sum(sizes.values())
     return [Load(number, _share(count, records), _share(sizes[number], size)) for number, count in sorted(counts.items())]

@@ -1,4 +1,4 @@
-"""Offsets from everywhere in a topic, from each partition in proportion to its size."""
+"""Selects the offsets to sample: spread over the whole topic, and from each partition in proportion to its size."""
 
 from collections.abc import Mapping
 
@@ -9,7 +9,10 @@ PIECES = 10  # of each partition, so that old and new records count alike
 
 
 def pieces(found: Mapping[TopicPartition, Span], wanted: int) -> list[dict[TopicPartition, Span]]:
-    """What to read: everything, or `wanted` records and a few more, spread evenly over all offsets."""
+    """Return the offset ranges to read for a sample of about `wanted` records, spread evenly over all offsets.
+
+    Each item of the result has one range per partition. If there are no more than `wanted` records, all are read.
+    """
     filled = {place: one for place, one in found.items() if one.count}
     total = sum(one.count for one in filled.values())
     if total <= wanted:
@@ -21,6 +24,6 @@ def pieces(found: Mapping[TopicPartition, Span], wanted: int) -> list[dict[Topic
 
 
 def _piece(whole: Span, index: int, size: int) -> Span:
-    """One of PIECES pieces, each of which begins a part of the span, or as much of it as there is."""
+    """Divide a span into PIECES equal parts, and return up to `size` offsets from the start of part `index`."""
     start = whole.start + whole.count * index // PIECES
     return Span(start, min(start + size, whole.start + whole.count * (index + 1) // PIECES))

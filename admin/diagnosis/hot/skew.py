@@ -1,4 +1,4 @@
-"""When a partition is hot, and what that means in plain words."""
+"""Decides whether a partition is hot, and explains the result in plain words."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -9,7 +9,7 @@ HEAVY = 0.5  # of a hot partition: one key with so much of it is the cause
 
 @dataclass(frozen=True, slots=True)
 class Load:
-    """What one partition has, as shares of the topic."""
+    """One partition's fractions of a topic's records and bytes."""
 
     partition: int
     records: float
@@ -18,6 +18,8 @@ class Load:
 
 @dataclass(frozen=True, slots=True)
 class HeavyKey:
+    """One of the heaviest record keys, with its partition and its share of the sample."""
+
     key: str
     partition: int
     share: float
@@ -25,18 +27,18 @@ class HeavyKey:
 
 
 def hot_limit(partition_count: int) -> float:
-    """A larger share of the topic makes a partition hot: twice the fair one, or less if there are few partitions."""
+    """Return the share of a topic above which a partition is hot: twice the fair share, or less with few partitions."""
     fair = 1 / partition_count
     return min(2 * fair, fair + (1 - fair) / 4)
 
 
 def even_limit(partition_count: int) -> float:
-    """Half way to it."""
+    """Return the largest share of a partition that still counts as even: halfway between the fair share and the hot limit."""
     return (1 / partition_count + hot_limit(partition_count)) / 2
 
 
 def verdict(loads: Sequence[Load], keys: Sequence[HeavyKey], sampled: int) -> list[str]:
-    """Sentences. `keys` are the heaviest ones, by records."""
+    """Return sentences that say whether a partition is hot, and why. `keys` are the heaviest keys, in descending order."""
     if len(loads) == 1:
         return ["The topic has one partition: keys make no difference."]
     if sampled < RECORDS_MIN:
@@ -59,6 +61,7 @@ def verdict(loads: Sequence[Load], keys: Sequence[HeavyKey], sampled: int) -> li
 
 
 def _cause(hot: Load, keys: Sequence[HeavyKey]) -> str:
+    """Return a sentence that blames a hot partition on one key, on a few keys, or on the producer."""
     here = [one for one in keys if one.partition == hot.partition]
     if here and here[0].share >= HEAVY * hot.records:
         return (
