@@ -37,7 +37,7 @@ def producer(servers: Servers, settings: Mapping[str, Any], needed: Mapping[str,
 
     The user's `servers.tuning` overrides `settings`, but must not change a setting in `needed`.
     """
-    return _made(Producer, servers, settings, needed or {})
+    return _create_client(Producer, servers, settings, needed or {})
 
 
 def batch_size(size_max: int | None) -> int:
@@ -52,11 +52,11 @@ def consumer(servers: Target, settings: Mapping[str, Any], needed: Mapping[str, 
     """Create a consumer as `producer` creates a producer. Unless the settings say otherwise, it commits nothing."""
     if not isinstance(servers, Servers):
         return Consumer({**WITHOUT_GROUP, **settings, **servers, **(needed or {})})
-    return _made(Consumer, servers, {**WITHOUT_GROUP, **settings}, needed or {})
+    return _create_client(Consumer, servers, {**WITHOUT_GROUP, **settings}, needed or {})
 
 
-def _made(
-    kind: Callable[[dict[str, Any]], Client], servers: Servers, settings: Mapping[str, Any], needed: Mapping[str, Any]
+def _create_client(
+    client_class: Callable[[dict[str, Any]], Client], servers: Servers, settings: Mapping[str, Any], needed: Mapping[str, Any]
 ) -> Client:
     """Create a producer or a consumer from the combined settings. Raises InvalidInput if a setting is refused."""
     tuning = dict(servers.tuning)
@@ -66,7 +66,7 @@ def _made(
     if combined.get("group.id") == "":  # confluent-kafka would abort the process
         raise InvalidInput("the name of a group must not be empty")
     try:
-        return kind(combined)
+        return client_class(combined)
     except KafkaException as error:
         raise InvalidInput(f"librdkafka refuses a property: {error.args[0].str()}") from error
     except (TypeError, ValueError, AttributeError) as error:  # some properties of confluent-kafka are functions

@@ -32,7 +32,8 @@ def copy_topic(
         raise SameTopic("TOPIC and TARGET are the same topic")
     if warning := _left_out(admin, topic):
         observer.notify(warning)
-    wanted, count = stable_spans(admin, topic, observer.notify, start), 0
+    wanted = stable_spans(admin, topic, observer.notify, start)
+    count = 0
     numberings: dict[int, Numbering] = {}
 
     def translate(number: int, offset: int) -> int:
@@ -61,7 +62,7 @@ def _left_out(admin: Admin, topic: str) -> str | None:
 def _has_older(admin: Admin, source: Topic, wanted: Mapping[int, Span], age_ms: int) -> bool:
     """Return whether any of the spans begins with a record that is older than `age_ms`."""
     recent = admin.topics.offsets(source.places(), max(0, round(1000 * time.time()) - age_ms))
-    spans = ((wanted[place.partition], first) for place, first in recent.items())
+    spans = ((wanted[partition.partition], first) for partition, first in recent.items())
     return any(span.count and (first is None or first > span.start) for span, first in spans)
 
 
@@ -80,12 +81,17 @@ def _prepared(
     A missing topic is created like the source, and gets its final settings afterwards. An existing one must have the same number
     of partitions.
     """
-    size = len(source.partitions)
-    if (existing := to_admin.topics.find(target)) is None:
-        replicas, settings = source.replication_factor, targets.own_settings(admin, source.name)
+    partition_count = len(source.partitions)
+    existing = to_admin.topics.find(target)
+    if existing is None:
+        replicas = source.replication_factor
+        settings = targets.own_settings(admin, source.name)
         growth = settings.pop(GROWTH, "")
-        planned = targets.plan_topic(to_admin, target, partitions=size, replicas=replicas, settings=settings, largest=0)
-        if (limit := planned.age_limit) and planned.deletes_by_age and _has_older(admin, source, wanted, limit.ms):
+        planned = targets.plan_topic(
+            to_admin, target, partitions=partition_count, replicas=replicas, settings=settings, largest=0
+        )
+        limit = planned.age_limit
+        if limit and planned.deletes_by_age and _has_older(admin, source, wanted, limit.ms):
             raise limit.refusal(target, "copy only the newer ones with --from")
         if refusal := growth and targets.growth_refusal(to_admin, planned):
             planned.notes.append(refusal)
@@ -93,9 +99,9 @@ def _prepared(
             yield
         if growth and not refusal:
             targets.set_growth(to_admin, planned, growth, translate)
-    elif len(existing.partitions) != size:
+    elif len(existing.partitions) != partition_count:
         raise InvalidInput(
-            f"topic {target!r} has {counted(len(existing.partitions), 'partition')}, and {source.name!r} has {size}: "
+            f"topic {target!r} has {counted(len(existing.partitions), 'partition')}, and {source.name!r} has {partition_count}: "
             "records could not keep their partitions"
         )
     else:

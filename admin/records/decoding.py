@@ -67,29 +67,31 @@ class LenientDecoder:
         """Return the key or the value as JSON, or else as it is stored."""
         content = message.key() if part == KEY else message.value()
         try:
-            found = self._decode(message, part, content)
+            decoded = self._decode(message, part, content)
         except PayloadError:
             return content
-        return content if found is None else found.data
+        return content if decoded is None else decoded.data
 
     def shown(self, message: Message, part: Part, size_max: int) -> Content | None:
         """Return the key or the value for display, decoded if possible and shortened to `size_max` bytes; None if it is null."""
-        if (content := message.key() if part == KEY else message.value()) is None:
+        content = message.key() if part == KEY else message.value()
+        if content is None:
             return None
         try:
-            found = self._decode(message, part, content)
+            decoded = self._decode(message, part, content)
         except PayloadError as error:
             return shown(content, size_max, problem=f"it {error}")
-        if found is None:
+        if decoded is None:
             return shown(content, size_max)
-        return shown(found.data, size_max, size=len(content), schema_id=found.schema_id)
+        return shown(decoded.data, size_max, size=len(content), schema_id=decoded.schema_id)
 
     def _decode(self, message: Message, part: Part, content: bytes | None) -> Framed | None:
         """Decode content to JSON, and return it with the id of its schema; None if it is not decoded. Raises PayloadError."""
         if self._decoder is None or content is None:
             return None
         header = schema_header(headers_or_mark(message), part)
-        if (framed := unframe(content, header, subject_of(message.topic(), part))) is None or framed.schema_id == 0:
+        framed = unframe(content, header, subject_of(message.topic(), part))
+        if framed is None or framed.schema_id == 0:
             return None
         is_likely = bool(header) or (framed.schema_id is not None and framed.schema_id <= LIKELY_ID_MAX)
         if not self._decoder.has_requested(framed) and not self._may_request(is_likely):
@@ -111,17 +113,18 @@ class LenientDecoder:
 
     def _may_request(self, is_likely: bool) -> bool:
         """Return whether another schema may be requested: the registry has not failed, and not too many ids were unknown."""
-        is_over = len(self._unknown[is_likely]) >= UNKNOWN_MAX[is_likely]
-        if is_over and is_likely and not self.problem:
+        is_at_limit = len(self._unknown[is_likely]) >= UNKNOWN_MAX[is_likely]
+        if is_at_limit and is_likely and not self.problem:
             self.problem = "further schemas are not looked up: too many binary keys or values begin like the id of one"
-        return not is_over and not self.problem
+        return not is_at_limit and not self.problem
 
 
 def shown(
     content: bytes, size_max: int, *, size: int | None = None, schema_id: int | None = None, problem: str | None = None
 ) -> Content:
     """Prepare bytes for display as at most `size_max` bytes of text. Binary content is shown in hexadecimal."""
-    size, is_cut = len(content) if size is None else size, len(content) > size_max
+    size = len(content) if size is None else size
+    is_cut = len(content) > size_max
     if not is_text(content):
         count = size_max // 3
         return Content(size, "hex", content[:count].hex(" "), len(content) > count, schema_id, problem)

@@ -65,7 +65,7 @@ class Delivery:
         self.first_error: KafkaError | None = None
         self.first_failed: Message | None = None
         self.first_failed_at = ""  # its input and line, if they are known
-        self._thread = threading.Thread(target=self._take_answers, name="deliveries", daemon=True)
+        self._thread = threading.Thread(target=self._poll_responses, name="deliveries", daemon=True)
         self._thread.start()
 
     @property
@@ -127,7 +127,7 @@ class Delivery:
             self._producer.flush(1)
         self.failed += self.waiting
 
-    def _take_answers(self) -> None:
+    def _poll_responses(self) -> None:
         while not self._is_over:
             try:
                 self._producer.poll(POLL_S)
@@ -159,6 +159,7 @@ class Delivery:
             return
         self.failed += 1
         if self.first_error is None:
-            self.first_error, self.first_failed = error, message
+            self.first_error = error
+            self.first_failed = message
             self.first_failed_at = f"{origin}, line {line}" if origin and line else origin
             self._notify(f"{self.first_failed_at or 'a record'} was not stored: {error.str()} ({error.name()})")

@@ -44,10 +44,11 @@ def dumps(value: Any, *, ensure_ascii: bool = False) -> str:
             return text
         case dict():
             pairs = (
-                f"{dumps(key, ensure_ascii=ensure_ascii)}: {dumps(one, ensure_ascii=ensure_ascii)}" for key, one in value.items()
+                f"{dumps(key, ensure_ascii=ensure_ascii)}: {dumps(item, ensure_ascii=ensure_ascii)}"
+                for key, item in value.items()
             )
             return f"{{{', '.join(pairs)}}}"
         case list():
-            return f"[{', '.join(dumps(one, ensure_ascii=ensure_ascii) for one in value)}]"
+            return f"[{', '.join(dumps(item, ensure_ascii=ensure_ascii) for item in value)}]"
         case _:
             return json.dumps(value, ensure_ascii=ensure_ascii)

@@ -23,7 +23,7 @@ INNER_FORMULA = re.compile(r'[;\t\r\n]"*(?=[=+@-])')  # a spreadsheet that expec
 
 def json_lines(messages: Iterable[Message]) -> bytes:
     """Format records as JSON lines, with keys and values as they are stored. Raises UnreadableHeaders."""
-    return "".join(f"{json.dumps(record_fields(one), ensure_ascii=False)}\n" for one in messages).encode()
+    return "".join(f"{json.dumps(record_fields(message), ensure_ascii=False)}\n" for message in messages).encode()
 
 
 def csv_head() -> bytes:
@@ -36,7 +36,7 @@ def csv_rows(messages: Iterable[Message], decoder: LenientDecoder) -> bytes:
 
     The columns `key_form` and `value_form` are text, base64 or null.
     """
-    return _csv(_row(one, decoder) for one in messages)
+    return _csv(_row(message, decoder) for message in messages)
 
 
 def _row(message: Message, decoder: LenientDecoder) -> Sequence[object]:
@@ -60,5 +60,5 @@ def _text(text: str) -> str:
 
 
 def _csv(rows: Iterable[Sequence[object]]) -> bytes:
-    csv.writer(made := io.StringIO(), quoting=csv.QUOTE_ALL).writerows(rows)
-    return made.getvalue().encode()
+    csv.writer(output := io.StringIO(), quoting=csv.QUOTE_ALL).writerows(rows)
+    return output.getvalue().encode()

@@ -30,7 +30,9 @@ class Input:
     """
 
     def __init__(self, file: BinaryIO, name: str, encoding: str | None = None) -> None:
-        self._file, self.name, self._encoding = file, name, encoding
+        self._file = file
+        self.name = name
+        self._encoding = encoding
         self._head = b""
         self.position = 0  # in the file, before decompression
 
@@ -57,7 +59,8 @@ class Input:
         """
         if not self.size:
             return
-        start, trial = self._file.tell(), Input(self._file, self.name, self._encoding)
+        start = self._file.tell()
+        trial = Input(self._file, self.name, self._encoding)
         try:
             for _ in trial.lines() if needs_text else trial.byte_lines():
                 pass
@@ -77,21 +80,24 @@ class Input:
 
     def raw_lines(self) -> Iterator[bytes]:
         """Yield the bytes between line feeds, without decoding or decompressing them."""
-        count, held = 0, bytearray()
+        count = 0
+        pending = bytearray()
         while chunk := self.read(CHUNK_BYTES):
-            first, *others = chunk.split(b"\n")
-            held += first
-            if len(held) > LINE_BYTES_MAX:
+            first, *later_lines = chunk.split(b"\n")
+            pending += first
+            if len(pending) > LINE_BYTES_MAX:
                 raise InvalidInput(f"{self.name}, line {count + 1}: the line is longer than {LINE_BYTES_MAX} bytes")
-            if others:
-                yield from (bytes(held), *others[:-1])
-                count, held = count + len(others), bytearray(others[-1])
-        if held:
-            yield bytes(held)
+            if later_lines:
+                yield from (bytes(pending), *later_lines[:-1])
+                count = count + len(later_lines)
+                pending = bytearray(later_lines[-1])
+        if pending:
+            yield bytes(pending)
 
     def read(self, size: int) -> bytes:
         """Read up to `size` bytes. From a pipe, return what is available instead of waiting for more."""
-        data, self._head = self._head[:size], self._head[size:]
+        data = self._head[:size]
+        self._head = self._head[size:]
         return data or self._take(size)
 
     def _take(self, size: int) -> bytes:

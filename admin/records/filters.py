@@ -60,8 +60,8 @@ def by_header(text: str) -> Accepts:
     matches = expression(pattern) if equals else lambda _value: True
 
     def accepts(message: Message) -> bool:
-        found = headers_of(message) or ()
-        return any(one == name and matches(value or b"") for one, value in found)
+        headers = headers_of(message) or ()
+        return any(header_name == name and matches(value or b"") for header_name, value in headers)
 
     return accepts
 
@@ -77,8 +77,8 @@ def by_field(text: str) -> Accepts:
 
     def accepts(message: Message) -> bool:
         try:
-            found = _field(exact.loads(message.value() or b"", exact.BY_VALUE), path)
-            return wanted == (found if isinstance(found, str) else exact.dumps(found))
+            value = _field(exact.loads(message.value() or b"", exact.BY_VALUE), path)
+            return wanted == (value if isinstance(value, str) else exact.dumps(value))
         except (ValueError, LookupError, RecursionError):  # the last one for a value that is nested too deeply
             return False
 

@@ -31,11 +31,11 @@ def stable_spans(admin: Admin, topic: str, notify: Callable[[str], None], start:
 
     Warn if an open transaction hides many records.
     """
-    found = spans(admin, admin.topics.describe(topic).places(), start)
-    for place, last in admin.topics.offsets(found, LATEST).items():
-        if (last or 0) - found[place].end > HIDDEN_MAX:
-            notify(f"{topic}-{place.partition}: an open transaction hides the records from offset {found[place].end}")
-    return {place.partition: span for place, span in found.items()}
+    stable = spans(admin, admin.topics.describe(topic).places(), start)
+    for partition, high_watermark in admin.topics.offsets(stable, LATEST).items():
+        if (high_watermark or 0) - stable[partition].end > HIDDEN_MAX:
+            notify(f"{topic}-{partition.partition}: an open transaction hides the records from offset {stable[partition].end}")
+    return {partition.partition: span for partition, span in stable.items()}
 
 
 class TopicReading:
@@ -45,7 +45,9 @@ class TopicReading:
     """
 
     def __init__(self, admin: Admin, topic: str, wanted: Mapping[int, Span], notify: Callable[[str], None]) -> None:
-        self._admin, self._topic, self._notify = admin, topic, notify
+        self._admin = admin
+        self._topic = topic
+        self._notify = notify
         self._wanted = {TopicPartition(topic, number): span for number, span in wanted.items() if span.start < span.end}
         self._topic_id = admin.topics.describe(topic).id if self._wanted else ""
         self.epochs: dict[int, int | None] = {number: span.epoch for number, span in wanted.items()}
@@ -60,29 +62,31 @@ class TopicReading:
             for batch in reader.batches(self._wanted, QUIET_S, self._skip_deleted):
                 for message in batch:
                     gathered[message.partition() or 0].append(message)
-                count, size = count + len(batch), size + sum(map(len, batch))
+                count = count + len(batch)
+                size = size + sum(map(len, batch))
                 if count >= BLOCK_RECORDS or size >= BLOCK_BYTES or reader.is_complete:
                     same_topic(self._admin, self._topic, self._topic_id)
-                    yield from (self._block(number, found) for number, found in gathered.items())
+                    yield from (self._block(number, messages) for number, messages in gathered.items())
                     gathered.clear()
                     count = size = 0
 
     def _skip_deleted(self, gap: Gap) -> int:
         """Report records that were deleted before they were read, and return the next offset. Raises AdminError."""
         same_topic(self._admin, self._topic, self._topic_id)
-        start, number = offset_after(self._admin, gap), gap.partition.partition
+        start = offset_after(self._admin, gap)
+        number = gap.partition.partition
         self._notify(f"{self._topic}-{number}: the cluster deleted offsets {gap.offset} to {start - 1} before they were read")
         self.epochs[number] = None
         return start
 
-    def _block(self, number: int, found: Sequence[Message]) -> Block:
+    def _block(self, number: int, messages: Sequence[Message]) -> Block:
         """Convert messages of one partition to a block, and remember the leader epoch of the last one."""
-        self.epochs[number] = found[-1].leader_epoch()
+        self.epochs[number] = messages[-1].leader_epoch()
         return Block(
             number,
-            [one.offset() or 0 for one in found],
-            [one.timestamp()[1] for one in found],
-            [one.key() for one in found],
-            [one.value() for one in found],
-            [headers_of(one) for one in found],
+            [message.offset() or 0 for message in messages],
+            [message.timestamp()[1] for message in messages],
+            [message.key() for message in messages],
+            [message.value() for message in messages],
+            [headers_of(message) for message in messages],
         )

@@ -20,10 +20,11 @@ class UnreadableHeaders(InvalidInput):
 
 def headers_of(message: Message) -> Any:
     """Return a record's headers as pairs of name and value, or None if it has none. Raises UnreadableHeaders."""
-    if (found := headers_or_mark(message)) is UNREADABLE:
-        place = f"{message.topic()}-{message.partition()}, offset {message.offset()}"
-        raise UnreadableHeaders(f"the name of a header is not UTF-8 in the record at {place}")
-    return found
+    headers = headers_or_mark(message)
+    if headers is UNREADABLE:
+        location = f"{message.topic()}-{message.partition()}, offset {message.offset()}"
+        raise UnreadableHeaders(f"the name of a header is not UTF-8 in the record at {location}")
+    return headers
 
 
 def headers_or_mark(message: Message) -> Any:
@@ -37,12 +38,12 @@ def headers_or_mark(message: Message) -> Any:
 
 def all_headers_or_marks(messages: Sequence[Message]) -> list[Any]:
     """Return the headers of each record, or UNREADABLE for one with a name that is not UTF-8. Avoids a Python call per record."""
-    found: list[Any] = []
+    headers: list[Any] = []
     rest = map(_headers, messages)
-    while len(found) < len(messages):
+    while len(headers) < len(messages):
         try:
-            found.extend(rest)
+            headers.extend(rest)
         except (UnicodeDecodeError, SystemError):
-            messages[len(found)].set_headers(UNREADABLE)
-            found.append(UNREADABLE)
-    return found
+            messages[len(headers)].set_headers(UNREADABLE)
+            headers.append(UNREADABLE)
+    return headers

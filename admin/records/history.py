@@ -108,7 +108,9 @@ class _Check:
     _topic: Topic
 
     def __init__(self, admin: Admin, name: str, positions: Mapping[int, StoredPosition]) -> None:
-        self._admin, self._name, self._positions = admin, name, positions
+        self._admin = admin
+        self._name = name
+        self._positions = positions
         self._forks: tuple[Fork, ...] = ()
         self._remark = ""
 
@@ -129,7 +131,8 @@ class _Check:
 
     def _is_recent(self, number: int) -> bool:
         """Return whether the lineage is irrelevant: the position has no topic id, or the present topic id and leader epoch."""
-        position, exists = self._positions[number], number < len(self._topic.partitions)
+        position = self._positions[number]
+        exists = number < len(self._topic.partitions)
         return not position.topic_id or (self._is_own(number) and exists and position.epoch == self._present_epoch(number))
 
     def _lineage(self) -> tuple[Fork, ...]:
@@ -141,7 +144,8 @@ class _Check:
         except AdminError as error:
             if not error.is_not_permitted:
                 raise
-            report, self._remark = None, NOT_PERMITTED
+            report = None
+            self._remark = NOT_PERMITTED
         if report and report["topic_id"] != str(self._topic.id):
             raise Unavailable(f"topic {self._name!r} has just been created again")
         return forks_in(report) if report else ()
@@ -152,7 +156,7 @@ class _Check:
         A position without an epoch may be from before a restore, so it counts as one of the first epoch.
         """
         position = self._positions[number]
-        ids = [one.topic_id for one in self._forks if position.topic_id and one.topic_id.hex.startswith(position.topic_id)]
+        ids = [fork.topic_id for fork in self._forks if position.topic_id and fork.topic_id.hex.startswith(position.topic_id)]
         return inherited(self._forks, number, ids[0], max(0, position.epoch)) if ids else None
 
     def _needed_end(self, number: int) -> int:
@@ -187,29 +191,33 @@ class _Check:
 
         The leader refuses the request if our metadata is out of date.
         """
-        transport, api = self._admin.transport, ApiKey.OFFSET_FOR_LEADER_EPOCH
+        transport = self._admin.transport
+        api = ApiKey.OFFSET_FOR_LEADER_EPOCH
         if transport.version_of(api, node=node) is None:
             return dict.fromkeys(numbers, -1)
         partitions = [
-            {"partition": one, "current_leader_epoch": self._present_epoch(one), "leader_epoch": self._epoch(one)}
-            for one in numbers
+            {"partition": number, "current_leader_epoch": self._present_epoch(number), "leader_epoch": self._epoch(number)}
+            for number in numbers
         ]
         response = transport.send(api, {"replica_id": -1, "topics": [{"topic": self._name, "partitions": partitions}]}, node=node)
-        found = (one for topic in response.topics for one in topic.partitions)
-        return {one.partition: error_in(one, f"{self._name}-{one.partition}") or one.end_offset for one in found}
+        results = (result for topic in response.topics for result in topic.partitions)
+        return {result.partition: error_in(result, f"{self._name}-{result.partition}") or result.end_offset for result in results}
 
     def _continued(self, number: int, end: int) -> StoredPosition | AdminError:
         """Return the position at which the reader continues, given the `end` of its epoch, or the error that prevents it."""
-        position, place, epoch = self._positions[number], TopicPartition(self._name, number), self._present_epoch(number)
+        position = self._positions[number]
+        partition = TopicPartition(self._name, number)
+        epoch = self._present_epoch(number)
         if 0 <= epoch < self._epoch(number):
-            return lost(place, position)
+            return lost(partition, position)
         end = position.offset if end < 0 else min(end, position.offset)  # Kafka's old message formats have no epochs
-        if (part := self._inherited(number)) and STILL_COPIED < part.end < position.offset:
+        part = self._inherited(number)
+        if part and STILL_COPIED < part.end < position.offset:
             end = min(end, part.end)
         elif part and end < position.offset and self._forks[-1].end(number) == STILL_COPIED:
             return Unavailable(f"the mirror has not yet copied {self._name}-{number} up to offset {position.offset}")
         if end < self._needed_end(number):
-            return lost(place, position, end)
+            return lost(partition, position, end)
         if end < position.offset:
-            end = min(position.offset, max(end, self._admin.topics.offsets([place], EARLIEST)[place] or 0))
+            end = min(position.offset, max(end, self._admin.topics.offsets([partition], EARLIEST)[partition] or 0))
         return StoredPosition(end, self._topic.id.hex, epoch, end)

@@ -119,7 +119,9 @@ class _Pattern(FilterFunction):
 
     def _compile(self, pattern: str) -> Callable[[bytes], bool]:
         try:
-            return expression(DOTS.sub(lambda one: r"[^\n\r]" if one[1] else one[0], pattern), is_whole=self._is_whole)
+            return expression(
+                DOTS.sub(lambda matched: r"[^\n\r]" if matched[1] else matched[0], pattern), is_whole=self._is_whole
+            )
         except (InvalidInput, UnicodeError):
             return lambda _text: False  # as the RFC demands
 
@@ -134,8 +136,8 @@ class _Number(FilterFunction):
     return_type = ExpressionType.VALUE
 
     def __call__(self, value: object) -> object:
-        if isinstance(value, str) and (found := NUMBER.fullmatch(value)):
-            return float(value) if found["fraction"] or found["exponent"] else int(value)
+        if isinstance(value, str) and (number := NUMBER.fullmatch(value)):
+            return float(value) if number["fraction"] or number["exponent"] else int(value)
         return value if type(value) in (int, float) else NOTHING
 
 

@@ -25,7 +25,9 @@ class LetterGuard:
         Readers pass `warn` to get a warning instead of an error from `checked`, because other programs write dead-letter records
         without headers.
         """
-        self._admin, self._topic, self._warn = admin, topic, warn
+        self._admin = admin
+        self._topic = topic
+        self._warn = warn
         admin.topics.describe(topic)
         is_declared = (if_offered(lambda: admin.configs.of_topic(topic)) or {}).get(TAKES_DEAD_LETTERS) == "true"
         if not is_declared and is_queue(group := (if_offered(lambda: admin.shares.settings([topic])) or {}).get(topic, {})):
@@ -48,11 +50,12 @@ class LetterGuard:
 
     def _advice(self) -> str:
         """Return a hint that names the dead-letter topics that the user may have meant."""
-        admin, similar = self._admin, re.compile(rf"(^|[._-]){re.escape(self._stem)}($|[._-])")
+        admin = self._admin
+        similar = re.compile(rf"(^|[._-]){re.escape(self._stem)}($|[._-])")
         names = {name for name in topics_of_letters(admin) if similar.search(name)}
         with suppress(AdminError):  # the user may lack permissions on the groups
-            starts = admin.shares.starts([one.id for one in admin.groups.all().values() if one.type == SHARE])
-            readers = [group for group, places in starts.items() if TopicPartition(self._topic, 0) in places]
-            names |= {one.get(DEAD_LETTER_TOPIC, "") for one in admin.shares.settings(readers).values()}
-        known = " or ".join(sorted(names - {"", self._topic}))
-        return f"did you mean {known}?" if known else "see `quorumlog dlq list`"
+            starts = admin.shares.starts([group.id for group in admin.groups.all().values() if group.type == SHARE])
+            readers = [group for group, partitions in starts.items() if TopicPartition(self._topic, 0) in partitions]
+            names |= {settings.get(DEAD_LETTER_TOPIC, "") for settings in admin.shares.settings(readers).values()}
+        candidates = " or ".join(sorted(names - {"", self._topic}))
+        return f"did you mean {candidates}?" if candidates else "see `quorumlog dlq list`"

@@ -97,8 +97,8 @@ class Letter:
     @property
     def origin(self) -> str | None:
         """The location of the original record as TOPIC:PARTITION:OFFSET, or None if its topic is unknown."""
-        found = [self.causes.get(name) for name in (TOPIC, PARTITION, OFFSET)]
-        return ":".join(one or "?" for one in found) if found[0] else None
+        parts = [self.causes.get(name) for name in (TOPIC, PARTITION, OFFSET)]
+        return ":".join(part or "?" for part in parts) if parts[0] else None
 
     @property
     def shown_origin(self) -> str | None:
@@ -108,7 +108,9 @@ class Letter:
     @property
     def source(self) -> tuple[TopicPartition, int] | None:
         """The partition and the offset of the original record, or None if the headers lack them."""
-        topic, partition, offset = self.causes.get(TOPIC), self.number(PARTITION), self.number(OFFSET)
+        topic = self.causes.get(TOPIC)
+        partition = self.number(PARTITION)
+        offset = self.number(OFFSET)
         return (TopicPartition(topic, partition), offset) if topic and partition is not None and offset is not None else None
 
     @property
@@ -149,7 +151,7 @@ class Letter:
             "timestamp_ms": self.number(TIMESTAMP),
         }
         record = record_fields(self.message)
-        record["headers"] = [one for one in record["headers"] if not is_cause(one["key"])]
+        record["headers"] = [header for header in record["headers"] if not is_cause(header["key"])]
         return record | {"id": self.causes.get(SHARE_ID), "from": origin, "cause": cause}
 
 
@@ -182,21 +184,26 @@ def letter_batches(admin: Admin, wanted: Mapping[TopicPartition, Span]) -> Gener
     A list may be empty. The spans are read twice, because a record comes before the note that it was replayed or discarded.
     """
     notes: dict[Place, int] = {}  # the offset of the note about each dead-letter record that has one
-    ids, begun = dict[str, Place](), dict[int, list[Letter]]()
-    done, total = 0, 2 * sum(span.count for span in wanted.values())
+    ids = dict[str, Place]()
+    begun = dict[int, list[Letter]]()
+    done = 0
+    total = 2 * sum(span.count for span in wanted.values())
     with Reader(admin.servers, low_memory_settings(admin.servers)) as reader:
         for batch in reader.batches(wanted):
-            for one in batch:
-                notes |= {(one.partition() or 0, offset): one.offset() or 0 for offset in replayed_offsets(one) or ()}
+            for message in batch:
+                notes |= {(message.partition() or 0, offset): message.offset() or 0 for offset in replayed_offsets(message) or ()}
             done += len(batch)
             yield [], done / total
         for batch in reader.batches(wanted):
             letters = (letter_of(message) for message in batch if replayed_offsets(message) is None)
             done += len(batch)
-            yield [letter for letter in _joined(_once(letters, ids, notes), begun) if letter.place not in notes], done / total
+            yield (
+                [letter for letter in _reassembled(_without_duplicates(letters, ids, notes), begun) if letter.place not in notes],
+                done / total,
+            )
 
 
-def _once(letters: Iterable[Letter], ids: dict[str, Place], notes: Mapping[Place, int]) -> Iterator[Letter]:
+def _without_duplicates(letters: Iterable[Letter], ids: dict[str, Place], notes: Mapping[Place, int]) -> Iterator[Letter]:
     """Drop the duplicate dead-letter records that a share group has written after a failover.
 
     A record that got the offset of a lost one has the same id, and another leader epoch. A record that fails again after a
@@ -204,7 +211,8 @@ def _once(letters: Iterable[Letter], ids: dict[str, Place], notes: Mapping[Place
     as new if it follows the note about the earlier one.
     """
     for letter in letters:
-        if (name := letter.causes.get(SHARE_ID)) is None:
+        name = letter.causes.get(SHARE_ID)
+        if name is None:
             yield letter
             continue
         earlier = ids.get(name := f"{letter.number(LEADER_EPOCH)} {letter.causes.get(POSITION_ID)} {name}")
@@ -213,7 +221,7 @@ def _once(letters: Iterable[Letter], ids: dict[str, Place], notes: Mapping[Place
             yield letter
 
 
-def _joined(letters: Iterable[Letter], begun: dict[int, list[Letter]]) -> Iterator[Letter]:
+def _reassembled(letters: Iterable[Letter], begun: dict[int, list[Letter]]) -> Iterator[Letter]:
     """Reassemble the dead-letter records that were split into consecutive parts because of their size.
 
     The result has the offset of the first part.
@@ -237,7 +245,8 @@ def causes_of(letters: Iterable[Letter], earlier: Iterable[Cause] = ()) -> list[
     """
     causes = {cause.error: cause for cause in earlier}
     for letter in letters:
-        cause, time_ms = causes.setdefault(letter.error, Cause(letter.error)), letter.message.timestamp()[1]
+        cause = causes.setdefault(letter.error, Cause(letter.error))
+        time_ms = letter.message.timestamp()[1]
         cause.first_ms = min(cause.first_ms or time_ms, time_ms)
         cause.last_ms = max(cause.last_ms, time_ms)
         cause.count += 1
@@ -252,15 +261,15 @@ def is_cause(header: str) -> bool:
 
 def letter_of(message: Message) -> Letter:
     """Parse the cause headers of a dead-letter record, in the format of Kafka Connect, Spring Kafka or share groups."""
-    found = headers_of(message) or ()
+    headers = headers_of(message) or ()
     causes: dict[str, str] = {}
-    for name, value in found:
+    for name, value in headers:
         if name.startswith(SPRING):
-            known = SPRINGS_NAMES.get(name.removeprefix(SPRING))
+            common_name = SPRINGS_NAMES.get(name.removeprefix(SPRING))
             # The cause says more than the exception, which is usually that of the listener.
-            if known is not None and value is not None and not (known in causes and name.endswith("exception-fqcn")):
-                is_number = known in SPRINGS_NUMBERS and len(value) <= 8
-                causes[known] = str(int.from_bytes(value, "big")) if is_number else _text(value)
+            if common_name is not None and value is not None and not (common_name in causes and name.endswith("exception-fqcn")):
+                is_number = common_name in SPRINGS_NUMBERS and len(value) <= 8
+                causes[common_name] = str(int.from_bytes(value, "big")) if is_number else _text(value)
         elif is_cause(name):
             causes[name] = _text(value)
     return Letter(message, _of_share_group(message, causes) if f"{SHARE}topic" in causes else causes)
@@ -287,10 +296,10 @@ def _number(text: str) -> int | None:
 
 def replayed_offsets(message: Message) -> Sequence[int] | None:
     """Return the offsets that a note lists as replayed or discarded in its partition, or None if the record is no note."""
-    found = headers_of(message) or ()
+    headers = headers_of(message) or ()
     if message.key() is not None or message.value() is not None:
         return None
-    for name, value in found:
+    for name, value in headers:
         if name == REPLAYED:
             return [offset for offset in map(_number, _text(value).split(",")) if offset is not None]
     return None

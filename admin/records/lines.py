@@ -35,11 +35,11 @@ class Record:
 
 def record_fields(message: Message) -> dict[str, Any]:
     """Return a record as a dictionary for JSON or YAML output. Content that is not UTF-8 is given in base64."""
-    place = {"topic": message.topic(), "partition": message.partition(), "offset": message.offset()}
+    location = {"topic": message.topic(), "partition": message.partition(), "offset": message.offset()}
     content = _text_field("key", message.key()) | _text_field("value", message.value())
-    found = headers_of(message) or ()
-    headers = [{"key": key, **_text_field("value", value)} for key, value in found]
-    return place | {"timestamp_ms": message.timestamp()[1]} | content | {"headers": headers}
+    raw_headers = headers_of(message) or ()
+    headers = [{"key": key, **_text_field("value", value)} for key, value in raw_headers]
+    return location | {"timestamp_ms": message.timestamp()[1]} | content | {"headers": headers}
 
 
 def _text_field(name: str, content: Any) -> dict[str, str | None]:
@@ -60,13 +60,17 @@ def read_record(line: bytes) -> Record:
         raise LineError(f"is not JSON: {error}") from error
     if not isinstance(fields, dict) or not {"value", "value_base64"} & fields.keys():
         raise LineError("is not a JSON object with a field 'value' (null for a tombstone) or 'value_base64'")
-    headers, time_ms = fields.get("headers") or [], fields.get("timestamp_ms")
-    if not isinstance(headers, list) or not all(isinstance(one, dict) and isinstance(one.get("key"), str) for one in headers):
+    headers = fields.get("headers") or []
+    time_ms = fields.get("timestamp_ms")
+    if not isinstance(headers, list) or not all(
+        isinstance(header, dict) and isinstance(header.get("key"), str) for header in headers
+    ):
         raise LineError("""has 'headers' that are not a list like [{"key": "a", "value": "b"}]""")
     if time_ms is not None and (type(time_ms) is not int or not 0 < time_ms < 1 << 63):
         raise LineError(f"has the 'timestamp_ms' {exact.dumps(time_ms)[:40]}; expected are milliseconds since 1970")
-    topic, partition = fields.get("topic"), fields.get("partition")
-    named = tuple((one["key"], _content(one, "value")) for one in headers)
+    topic = fields.get("topic")
+    partition = fields.get("partition")
+    named = tuple((header["key"], _content(header, "value")) for header in headers)
     return Record(
         _content(fields, "key"),
         _content(fields, "value"),
@@ -79,7 +83,8 @@ def read_record(line: bytes) -> Record:
 
 def _content(fields: dict[str, Any], name: str) -> bytes | None:
     """Return the bytes of the field `name`, or of its base64 variant. Raises LineError."""
-    if (encoded := fields.get(f"{name}_base64")) is not None:
+    encoded = fields.get(f"{name}_base64")
+    if encoded is not None:
         try:
             return base64.b64decode(encoded, validate=True)
         except (TypeError, ValueError) as error:

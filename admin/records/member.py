@@ -59,10 +59,14 @@ class Member:
         self._store(message=message)
 
     def _on_assign(self, _consumer: object, partitions: Sequence[confluent_kafka.TopicPartition]) -> None:
-        self._unread = (self._unread or set()) | {TopicPartition(one.topic, one.partition) for one in partitions}
+        self._unread = (self._unread or set()) | {
+            TopicPartition(partition.topic, partition.partition) for partition in partitions
+        }
 
     def _on_revoke(self, _consumer: object, partitions: Sequence[confluent_kafka.TopicPartition]) -> None:
-        self._unread = (self._unread or set()) - {TopicPartition(one.topic, one.partition) for one in partitions} or None
+        self._unread = (self._unread or set()) - {
+            TopicPartition(partition.topic, partition.partition) for partition in partitions
+        } or None
 
     def _is_wanted(self, message: Message, ends: Mapping[TopicPartition, int] | None) -> bool:
         """Return whether a polled message is a record before `ends`, and note the partitions that have reached their end."""
@@ -71,18 +75,19 @@ class Member:
             raise KafkaException(error)
         if ends is None:
             return error is None
-        place, offset = partition_of(message), message.offset() or 0
-        end = ends.get(place, 0)  # a partition may be newer than the ends
+        partition = partition_of(message)
+        offset = message.offset() or 0
+        end = ends.get(partition, 0)  # a partition may be newer than the ends
         if offset + (error is None) >= end and self._unread is not None:
-            self._unread.discard(place)
+            self._unread.discard(partition)
         if error is not None and offset == end:  # behind the markers of transactions, so that the group has no lag
-            self._store(offsets=[confluent_kafka.TopicPartition(*place, end)])
+            self._store(offsets=[confluent_kafka.TopicPartition(*partition, end)])
         return error is None and offset < end
 
-    def _store(self, **what: Any) -> None:
+    def _store(self, **arguments: Any) -> None:
         with clients.translated(self._servers):
             try:
-                self._consumer.store_offsets(**what)
+                self._consumer.store_offsets(**arguments)
             except KafkaException as error:
                 # A rebalance may have given the partition to another member, which reads the record again.
                 if error.args[0].code() != KafkaError._STATE:

@@ -24,48 +24,50 @@ def existing(admin: Admin, letters: Sequence[Letter]) -> Sources:
     Only originals in compacted topics are read to find that out.
     """
     sources = _in_logs(admin, letters)
-    compacted = {topic for topic in {one.topic for one, _ in sources.values()} if _is_compacted(admin, topic)}
-    doubtful = {place: source for place, source in sources.items() if source[0].topic in compacted}
-    removed = doubtful.keys() - _read(admin, doubtful).keys()
-    return {place: source for place, source in sources.items() if place not in removed}
+    compacted = {topic for topic in {partition.topic for partition, _ in sources.values()} if _is_compacted(admin, topic)}
+    in_compacted = {letter_place: source for letter_place, source in sources.items() if source[0].topic in compacted}
+    removed = in_compacted.keys() - _read(admin, in_compacted).keys()
+    return {letter_place: source for letter_place, source in sources.items() if letter_place not in removed}
 
 
 def with_records(admin: Admin, letters: Sequence[Letter]) -> list[Letter]:
     """Fetch the original of each dead-letter record that only refers to it. Raises AdminError if an original no longer exists."""
-    naming = [letter for letter in letters if not letter.has_record]
-    found = _read(admin, _in_logs(admin, naming))
-    for letter in naming:
-        if letter.place not in found:
+    references = [letter for letter in letters if not letter.has_record]
+    originals = _read(admin, _in_logs(admin, references))
+    for letter in references:
+        if letter.place not in originals:
             raise NotFound(
                 f"dead-letter record {letter.place[0]}:{letter.place[1]} only names its original, "
                 f"and {letter.shown_origin} does not exist any more; "
                 "choose the other records with --from or --record"
             )
-    return [letter if letter.has_record else replace(letter, original=found[letter.place]) for letter in letters]
+    return [letter if letter.has_record else replace(letter, original=originals[letter.place]) for letter in letters]
 
 
 def _in_logs(admin: Admin, letters: Sequence[Letter]) -> Sources:
     """Return the locations of the originals whose offsets are still in their logs, and were not reused by other records."""
     by_history = defaultdict[tuple[TopicPartition, str, int | None], dict[Place, int]](dict)
     for letter in letters:
-        if (source := letter.source) is not None:
+        source = letter.source
+        if source is not None:
             by_history[source[0], letter.topic_id, letter.number(LEADER_EPOCH)][letter.place] = source[1]
-    found: Sources = {}
+    sources: Sources = {}
     for (partition, topic_id, epoch), offsets in by_history.items():
         end = max(offsets.values()) + 1
         kept = _kept(admin, partition, StoredPosition(end, topic_id, NO_EPOCH if epoch is None else epoch, end))
-        found |= {place: (partition, offset) for place, offset in offsets.items() if offset in kept}
-    return found
+        sources |= {letter_place: (partition, offset) for letter_place, offset in offsets.items() if offset in kept}
+    return sources
 
 
-def _kept(admin: Admin, place: TopicPartition, position: StoredPosition) -> range:
+def _kept(admin: Admin, partition: TopicPartition, position: StoredPosition) -> range:
     """Return the offsets before `position` that are still in the log, and were not reused after a loss."""
-    error = partly(lambda: resume(admin, place.topic, {place.partition: position}))[1].get(place.partition)
+    error = partly(lambda: resume(admin, partition.topic, {partition.partition: position}))[1].get(partition.partition)
     if error is not None and not isinstance(error, Diverged):
         raise error
-    if not (end := position.offset if error is None else error.offset):
+    end = position.offset if error is None else error.offset
+    if not end:
         return range(0)
-    log = admin.topics.watermarks([place])[place]
+    log = admin.topics.watermarks([partition])[partition]
     return range(log.start, min(log.end, end))
 
 
@@ -79,7 +81,7 @@ def _read(admin: Admin, sources: Sources) -> dict[Place, Message]:
         return {}
     with Reader(admin.servers, low_memory_settings(admin.servers)) as reader:
         return {
-            place: message
-            for place, (partition, offset) in sources.items()
+            letter_place: message
+            for letter_place, (partition, offset) in sources.items()
             for message in reader.read({partition: Span(offset, offset + 1)})
         }

@@ -47,29 +47,36 @@ def find_page(reader: Reader, wanted: Mapping[TopicPartition, Span], count: int,
 
     Raises AdminError.
     """
-    known: dict[TopicPartition, list[Entry]] = {place: [] for place in wanted}
-    unread, chosen, taken = dict(wanted), list[Entry](), dict[TopicPartition, int]()
-    window, deadline_s = min(count + 1, 4 + 2 * count // max(1, len(wanted))), time.monotonic() + SECONDS_MAX
+    scanned: dict[TopicPartition, list[Entry]] = {partition: [] for partition in wanted}
+    unread = dict(wanted)
+    chosen = list[Entry]()
+    taken = dict[TopicPartition, int]()
+    window = min(count + 1, 4 + 2 * count // max(1, len(wanted)))
+    deadline_s = time.monotonic() + SECONDS_MAX
     # A partition may have more records for the page as long as all its entries so far are on it.
-    while short := [place for place, span in unread.items() if span.count and taken.get(place, 0) == len(known[place]) < count]:
+    while short := [
+        partition
+        for partition, span in unread.items()
+        if span.count and taken.get(partition, 0) == len(scanned[partition]) < count
+    ]:
         windows = {}
-        for place in short:
-            windows[place], unread[place] = split(unread[place], window, is_backward=is_backward)
-        for place, entries in _entries(reader, windows, count + 1, is_backward, deadline_s).items():
-            known[place] += entries
-        chosen = list(islice(heapq.merge(*known.values(), reverse=is_backward), count))
+        for partition in short:
+            windows[partition], unread[partition] = split(unread[partition], window, is_backward=is_backward)
+        for partition, entries in _entries(reader, windows, count + 1, is_backward, deadline_s).items():
+            scanned[partition] += entries
+        chosen = list(islice(heapq.merge(*scanned.values(), reverse=is_backward), count))
         taken = dict.fromkeys(wanted, 0)
-        for _, place, _ in chosen:
-            taken[place] += 1
+        for _, partition, _ in chosen:
+            taken[partition] += 1
         window *= 8
     spans = {}
-    for place, span in wanted.items():
-        rest = known[place][taken.get(place, 0) :]
+    for partition, span in wanted.items():
+        rest = scanned[partition][taken.get(partition, 0) :]
         if is_backward:  # the range reaches to the next record, so that offsets without one make no empty page
-            spans[place] = Span(rest[0][2] + 1 if rest else unread[place].end, span.end)
+            spans[partition] = Span(rest[0][2] + 1 if rest else unread[partition].end, span.end)
         else:
-            spans[place] = Span(span.start, rest[0][2] if rest else unread[place].start)
-    return Page([(place, offset) for _, place, offset in chosen], spans)
+            spans[partition] = Span(span.start, rest[0][2] if rest else unread[partition].start)
+    return Page([(partition, offset) for _, partition, offset in chosen], spans)
 
 
 def split(span: Span, count: int, *, is_backward: bool) -> tuple[Span, Span]:
@@ -85,12 +92,12 @@ def _entries(
     reader: Reader, windows: Mapping[TopicPartition, Span], count: int, is_backward: bool, deadline_s: float
 ) -> dict[TopicPartition, list[Entry]]:
     """Read the windows, and return time, partition and offset of up to `count` records of each, in the direction of reading."""
-    found = {place: deque[Entry](maxlen=count) for place in windows}
+    by_partition = {partition: deque[Entry](maxlen=count) for partition in windows}
     for batch in reader.batches(windows, QUIET_S):
         if time.monotonic() > deadline_s:
             raise Unavailable(f"the page is not complete after {SECONDS_MAX:g} s; choose one partition")
         for message in batch:
-            entries = found[place := partition_of(message)]
+            entries = by_partition[partition := partition_of(message)]
             if is_backward or len(entries) < count:
-                entries.append((message.timestamp()[1], place, message.offset() or 0))
-    return {place: list(reversed(entries) if is_backward else entries) for place, entries in found.items()}
+                entries.append((message.timestamp()[1], partition, message.offset() or 0))
+    return {partition: list(reversed(entries) if is_backward else entries) for partition, entries in by_partition.items()}

@@ -11,7 +11,8 @@ Placed = tuple[bytes, int]  # a key and its partition
 
 def murmur2(key: bytes) -> int:
     """Return the murmur2 hash of a key as the Java client computes it, without the sign bit."""
-    factor, whole = 0x5BD1E995, len(key) & ~3
+    factor = 0x5BD1E995
+    whole = len(key) & ~3
     value = 0x9747B28C ^ len(key)
     for (word,) in struct.iter_unpack("<I", key[:whole]):
         mixed = word * factor & MASK
@@ -56,14 +57,14 @@ class Partitioner:
 MURMUR2 = Partitioner("murmur2", "murmur2_random", "the Java client", murmur2)
 CRC32 = Partitioner("crc32", "consistent_random", "librdkafka", zlib.crc32)
 FNV1A = Partitioner("fnv1a", "fnv1a_random", "sarama", fnv1a)
-PARTITIONERS = {one.name: one for one in (MURMUR2, CRC32, FNV1A)}
+PARTITIONERS = {partitioner.name: partitioner for partitioner in (MURMUR2, CRC32, FNV1A)}
 
 
 def followed(placed: Collection[Placed], partitions: int) -> Partitioner | None:
     """Return the first known partitioner that maps all these keys to their partitions, or None."""
-    for one in PARTITIONERS.values():
-        if all(one.partition(key, partitions) == number for key, number in placed):
-            return one
+    for partitioner in PARTITIONERS.values():
+        if all(partitioner.partition(key, partitions) == number for key, number in placed):
+            return partitioner
     return None
 
 

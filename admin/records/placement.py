@@ -38,24 +38,26 @@ class Placement:
 
     def __init__(self, topic: Topic | None, chosen: Partitioner | None, notify: Callable[[str], None]) -> None:
         """`topic` is None if the first record will create it."""
-        self._topic, self._is_chosen, self._notify = topic, chosen is not None, notify
+        self._topic = topic
+        self._is_chosen = chosen is not None
+        self._notify = notify
         self._size = len(topic.partitions) if topic else 0
-        self._keeps = chosen is None and topic is not None
-        self._found: defaultdict[bytes, set[int]] = defaultdict(set)  # the partitions of each sampled key
+        self._keeps_partitions = chosen is None and topic is not None
+        self._sampled_keys: defaultdict[bytes, set[int]] = defaultdict(set)  # the partitions of each sampled key
         self._is_whole = False  # whether the sample is the whole topic
-        self._has_said = False
+        self._has_notified = False
         self.partitioner = chosen or MURMUR2
 
     def partitions(self, record: Record) -> Sequence[int]:
         """Return the partition to send a record to, or BY_KEY to let the producer choose. A tombstone can have several."""
         self._is_whole &= record.value is None  # the sample lacks the records of this run
         if record.partition is not None and not self._is_chosen:
-            if self._keeps and record.partition < self._size:
+            if self._keeps_partitions and record.partition < self._size:
                 return (record.partition,)
-            self._say_moved(f"the topic has no partition {record.partition}")
-        if record.value is None and record.key is not None and record.key in self._found and not self._is_chosen:
+            self._notify_moved(f"the topic has no partition {record.partition}")
+        if record.value is None and record.key is not None and record.key in self._sampled_keys and not self._is_chosen:
             usual = () if self._is_whole else (self.partitioner.partition(record.key, self._size),)
-            return sorted({*self._found[record.key], *usual})
+            return sorted({*self._sampled_keys[record.key], *usual})
         return (BY_KEY,)
 
     def study_export(self, admin: Admin, first: Sequence[Record]) -> bool:
@@ -63,8 +65,8 @@ class Placement:
 
         Returns True if the partitions are kept, and all these records name one.
         """
-        named = [(one.key, one.partition) for one in first if one.partition is not None]
-        if not (named and self._keeps and self._topic):
+        named = [(record.key, record.partition) for record in first if record.partition is not None]
+        if not (named and self._keeps_partitions and self._topic):
             return False
         placed = {(key, number) for key, number in named if key}
         least = max(number for _, number in named) + 1
@@ -72,10 +74,10 @@ class Placement:
         if size is None or size < least:
             size = self._size if least <= self._size and followed(placed, self._size) else _likely_size(placed, least)
         if least > self._size or size not in (None, self._size):
-            self._keeps = False
+            self._keeps_partitions = False
             self.partitioner = (size and followed(placed, size)) or MURMUR2
-            self._say_moved("the input is from a topic with another number of partitions")
-        return self._keeps and len(named) == len(first)
+            self._notify_moved("the input is from a topic with another number of partitions")
+        return self._keeps_partitions and len(named) == len(first)
 
     def study_topic(self, admin: Admin, *, for_tombstones: bool) -> None:
         """Sample the keys of the topic, and adopt the partitioner that they follow unless the caller has chosen one.
@@ -90,13 +92,15 @@ class Placement:
             if for_tombstones and not self._is_chosen:
                 self._notify(f"tombstones follow {self.partitioner}, and may miss their keys; see --partitioner: {error}")
             return
-        placed = [(key, number) for key, numbers in self._found.items() for number in numbers]
+        placed = [(key, number) for key, numbers in self._sampled_keys.items() for number in numbers]
         if followed(placed, self._size) is not self.partitioner:
             self._judge(self._topic.name, placed[:: len(placed) // 5_000 + 1], for_tombstones=for_tombstones)
 
     def _judge(self, topic: str, placed: Sequence[Placed], *, for_tombstones: bool) -> None:
         """Switch to the partitioner that best explains the sampled keys, or warn the user about the mismatch."""
-        shares = {one: one.share(placed, self._size) for one in (self.partitioner, *PARTITIONERS.values())}
+        shares = {
+            partitioner: partitioner.share(placed, self._size) for partitioner in (self.partitioner, *PARTITIONERS.values())
+        }
         best = max(shares, key=shares.__getitem__)
         if shares[self.partitioner] >= SHARE_MIN:
             return
@@ -113,10 +117,11 @@ class Placement:
 
     def _sample(self, admin: Admin, topic: Topic, count: int) -> None:
         """Collect the keys of about `count` records, from the start and the end of each partition."""
-        logs, half = spans(admin, topic.places()), max(2, count // (2 * self._size))
+        logs = spans(admin, topic.places())
+        half = max(2, count // (2 * self._size))
         self._is_whole = sum(log.count for log in logs.values()) <= count
-        heads = {place: Span(log.start, min(log.end, log.start + half)) for place, log in logs.items()}
-        tails = {place: Span(max(heads[place].end, log.end - half), log.end) for place, log in logs.items()}
+        heads = {partition: Span(log.start, min(log.end, log.start + half)) for partition, log in logs.items()}
+        tails = {partition: Span(max(heads[partition].end, log.end - half), log.end) for partition, log in logs.items()}
         if not any(log.count for log in logs.values()):
             return
         size = 0
@@ -124,17 +129,18 @@ class Placement:
             for wanted in (logs,) if self._is_whole else (heads, tails):
                 for message in reader.read(wanted, QUIET_S):
                     # A tombstone proves nothing: it may have missed its key.
-                    if (key := message.key()) and message.value() is not None:
-                        size += 0 if key in self._found else len(key)
-                        self._found[key].add(message.partition() or 0)
+                    key = message.key()
+                    if key and message.value() is not None:
+                        size += 0 if key in self._sampled_keys else len(key)
+                        self._sampled_keys[key].add(message.partition() or 0)
                     if size > SAMPLE_BYTES_MAX:
                         self._is_whole = False
                         return
 
-    def _say_moved(self, reason: str) -> None:
+    def _notify_moved(self, reason: str) -> None:
         """Notify the user, once, that records are placed by key instead of in the partitions that the input names."""
-        if not self._has_said:
-            self._has_said = True
+        if not self._has_notified:
+            self._has_notified = True
             self._notify(f"records get their partitions by their keys: {reason if self._topic else 'the topic is new'}")
 
 

@@ -123,8 +123,9 @@ def spans(
     With `committed`, the log ends at its first open transaction.
     """
     logs = admin.topics.watermarks(places, committed=committed)
-    starts, ends = _offsets(admin, logs, start), _offsets(admin, logs, end)
-    return {place: Span(starts[place], max(starts[place], ends[place])) for place in logs}
+    starts = _offsets(admin, logs, start)
+    ends = _offsets(admin, logs, end)
+    return {partition: Span(starts[partition], max(starts[partition], ends[partition])) for partition in logs}
 
 
 def open_spans(
@@ -137,21 +138,24 @@ def open_spans(
     if start in (EARLIEST, LATEST):
         return dict.fromkeys(places, Span(START if start == EARLIEST else END, ENDLESS))
     committed &= not isinstance(start, Exactly)  # an offset within an open transaction is waited for
-    return {place: Span(span.start, ENDLESS) for place, span in spans(admin, places, start, committed=committed).items()}
+    return {partition: Span(span.start, ENDLESS) for partition, span in spans(admin, places, start, committed=committed).items()}
 
 
 def _offsets(admin: Admin, logs: Mapping[TopicPartition, Watermarks], wanted: Goal) -> dict[TopicPartition, int]:
     """Resolve a position to an offset in each partition, clamped to the bounds of its log."""
-    found: Mapping[TopicPartition, int | None]
+    offsets: Mapping[TopicPartition, int | None]
     match wanted:
         case Earliest():
-            found = {place: log.start for place, log in logs.items()}
+            offsets = {partition: log.start for partition, log in logs.items()}
         case Latest():
-            found = dict.fromkeys(logs)
+            offsets = dict.fromkeys(logs)
         case Exactly(offset=offset):
-            found = dict.fromkeys(logs, offset)
+            offsets = dict.fromkeys(logs, offset)
         case Shift(count=count):
-            found = {place: (log.end if count < 0 else log.start) + count for place, log in logs.items()}
+            offsets = {partition: (log.end if count < 0 else log.start) + count for partition, log in logs.items()}
         case At() | Ago():
-            found = admin.topics.offsets(logs, max(0, wanted.timestamp_ms))  # a negative time has another meaning
-    return {place: max(log.start, log.end if (at := found[place]) is None else min(at, log.end)) for place, log in logs.items()}
+            offsets = admin.topics.offsets(logs, max(0, wanted.timestamp_ms))  # a negative time has another meaning
+    return {
+        partition: max(log.start, log.end if (resolved := offsets[partition]) is None else min(resolved, log.end))
+        for partition, log in logs.items()
+    }

@@ -88,10 +88,10 @@ def send(
         notify(unknown("topic", sending.topic, admin.topics.all()))
         notify(f"creating topic {sending.topic!r} with default settings, if the cluster allows that")
     delivery, place = prepare(admin, sending, topic, first, notify=notify, on_stored=on_stored)
-    bad = send_all(_paced(items, sending.rate), place, delivery, notify)
+    problem = send_all(_paced(items, sending.rate), place, delivery, notify)
     _warn_of_ignored_delays(admin, sending.topic, delivery, notify)
     before = f"the {counted(delivery.sent, 'record before it was', 'records before it were')}" if delivery.sent else "nothing was"
-    problems = [f"{bad}; {before} sent"] if bad else []
+    problems = [f"{problem}; {before} sent"] if problem else []
     if delivery.failed:
         first_at = f"; the first is {delivery.first_failed_at}" if delivery.first_failed_at else ""
         problems.append(
@@ -103,7 +103,8 @@ def send(
 
 def send_one(admin: Admin, sending: Sending, record: Record, notify: Callable[[str], None]) -> list[Receipt]:
     """Send a record to a topic that exists. A tombstone can go to several partitions. Raises AdminError."""
-    topic, receipts = admin.topics.describe(sending.topic), list[Receipt]()
+    topic = admin.topics.describe(sending.topic)
+    receipts = list[Receipt]()
     topic.places(() if sending.partition is None else [sending.partition])
     delivery, place = prepare(admin, sending, topic, [record], notify=notify, on_stored=receipts.append)
     if problem := send_all([(Piece("the record", None, b""), record)], place, delivery, notify):
@@ -116,7 +117,8 @@ def send_one(admin: Admin, sending: Sending, record: Record, notify: Callable[[s
 
 def failure_of(admin: Admin, topic: str, delivery: Delivery, consequence: str) -> AdminError:
     """Return the error that explains why records of a delivery have failed, with the cluster's error code if there is one."""
-    message, error = f"{consequence}: {_reason(admin, topic, delivery)}", delivery.first_error
+    message = f"{consequence}: {_reason(admin, topic, delivery)}"
+    error = delivery.first_error
     if error is None or error.code() < 0:
         return Unavailable(message)
     refusal = Refused(error.code())
@@ -138,11 +140,13 @@ def prepare(
     The partitioner is chosen from the `first` records. The caller must finish the delivery.
     """
     tuned = dict(admin.servers.tuning).get("partitioner", "").removesuffix("_random")
-    chosen = sending.partitioner or next((one for one in PARTITIONERS.values() if one.setting == f"{tuned}_random"), None)
+    chosen = sending.partitioner or next(
+        (partitioner for partitioner in PARTITIONERS.values() if partitioner.setting == f"{tuned}_random"), None
+    )
     placement = Placement(topic, chosen or (PARTITIONERS["murmur2"] if tuned else None), notify)
     is_placed = sending.partition is not None or placement.study_export(admin, first)
-    if not is_placed and any(one.key for one in first):
-        placement.study_topic(admin, for_tombstones=any(one.value is None for one in first))
+    if not is_placed and any(record.key for record in first):
+        placement.study_topic(admin, for_tombstones=any(record.value is None for record in first))
     size_max = _size_max(admin, sending.topic) if topic is not None else None
     settings = _settings(admin, sending, placement) | {"batch.size": clients.batch_size(size_max)}
     producer = clients.producer(admin.servers, settings, {"delivery.report.only.error": False})
@@ -201,11 +205,13 @@ def _looked_ahead(items: Iterator[Item], has_more: Callable[[], bool]) -> tuple[
     An error while reading ahead is raised only when the iterator reaches it.
     """
     first: list[Item] = []
-    size, deadline = 0, None
+    size = 0
+    deadline = None
     try:
         for piece, record in items:
             first.append((piece, record))
-            size, deadline = size + len(piece.content), deadline or time.monotonic() + 1
+            size = size + len(piece.content)
+            deadline = deadline or time.monotonic() + 1
             is_enough = len(first) == AHEAD_RECORDS or size > AHEAD_BYTES or time.monotonic() > deadline
             if is_enough or not has_more():
                 break
@@ -268,20 +274,21 @@ def _hindrance(admin: Admin, topic: str) -> str | None:
     if reason := clients.complaint(admin.servers):
         return reason
     try:
-        found = admin.topics.find(topic)
+        described = admin.topics.find(topic)
     except AdminError as error:
         return str(error)
-    for one in found.partitions if found is not None else ():
-        if one.leader is None:
-            return f"partition {one.number} has no leader"
-        if len(one.in_sync) < len(one.replicas):
-            return f"{len(one.in_sync)} of {len(one.replicas)} replicas of partition {one.number} are in sync"
-    return None if found is not None else f"there is no topic {topic!r}"
+    for partition in described.partitions if described is not None else ():
+        if partition.leader is None:
+            return f"partition {partition.number} has no leader"
+        if len(partition.in_sync) < len(partition.replicas):
+            return f"{len(partition.in_sync)} of {len(partition.replicas)} replicas of partition {partition.number} are in sync"
+    return None if described is not None else f"there is no topic {topic!r}"
 
 
 def _reason(admin: Admin, topic: str, delivery: Delivery) -> str:
     """Explain the first failure of a delivery to the user, with advice for common causes."""
-    if (error := delivery.first_error) is None:
+    error = delivery.first_error
+    if error is None:
         return "no answer in time"
     if error.code() == KafkaError.MSG_SIZE_TOO_LARGE and delivery.first_failed is not None:
         limit = f"max.message.bytes={size_max}" if (size_max := _size_max(admin, topic)) else "a lower max.message.bytes"

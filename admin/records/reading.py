@@ -93,7 +93,9 @@ class Reader:
         batching: Batching = SMALL_BATCHES,
         tolerates: Callable[[KafkaError], bool] = lambda _error: False,
     ) -> None:
-        self._servers, self._batching, self._tolerates = servers, batching, tolerates
+        self._servers = servers
+        self._batching = batching
+        self._tolerates = tolerates
         needed = {**(needed or {}), "enable.partition.eof": True}
         self._consumer = clients.consumer(servers, {**SETTINGS, **(settings or {})}, needed)
         self._ends: dict[TopicPartition, int] = {}  # of the partitions that are not complete
@@ -175,7 +177,8 @@ class Reader:
 
     def assign(self, wanted: Mapping[TopicPartition, Span]) -> None:
         """Begin a pass over these spans, and end the previous one."""
-        self._ends, self._positions = {}, {}
+        self._ends = {}
+        self._positions = {}
         with clients.translated(self._servers):
             self._consumer.assign(self._register(wanted))
 
@@ -199,7 +202,7 @@ class Reader:
         with clients.translated(self._servers):
             records = self._take()
             if events := list(filter(_error, records)):
-                records = [one for one in records if one.error() is None]
+                records = [record for record in records if record.error() is None]
             polled = self._on_records(records)
             for event in events:
                 self._on_event(event, polled)
@@ -220,18 +223,18 @@ class Reader:
         """Take a batch from librdkafka. `consume` waits until it has its whole number of messages."""
         records_max, bytes_max, wait_s, lingers = self._batching
         if lingers:
-            found = self._consumer.consume(self._at_once, wait_s)
+            messages = self._consumer.consume(self._at_once, wait_s)
         else:
-            found = self._consumer.consume(self._at_once, 0) or self._consumer.consume(1, wait_s)
-        if found:
-            self._at_once = max(1, min(records_max, 4 * self._at_once, bytes_max // (1 + max(map(len, found)))))
-        return found
+            messages = self._consumer.consume(self._at_once, 0) or self._consumer.consume(1, wait_s)
+        if messages:
+            self._at_once = max(1, min(records_max, 4 * self._at_once, bytes_max // (1 + max(map(len, messages)))))
+        return messages
 
     def _on_records(self, records: list[Message]) -> Polled:
         """Advance the positions, and drop records behind the ends. Usually this needs no step in Python for each record."""
         kept = lasts = _last_records(records)
         if any((last.offset() or 0) >= self._ends.get(partition, 0) for partition, last in lasts.items()):
-            records = [one for one in records if (one.offset() or 0) < self._ends.get(partition_of(one), 0)]
+            records = [record for record in records if (record.offset() or 0) < self._ends.get(partition_of(record), 0)]
             kept = _last_records(records)
         positions = {
             partition: self._advance(partition, Position((last.offset() or 0) + 1, last.leader_epoch()))
@@ -242,9 +245,11 @@ class Reader:
 
     def _on_event(self, event: Message, polled: Polled) -> None:
         """Add the present end of a partition, or a gap, to the result. Raises KafkaException for other errors."""
-        error, partition = event.error(), partition_of(event)
+        error = event.error()
+        partition = partition_of(event)
         assert error is not None
-        code, position = error.code(), self._positions[partition] if partition in self._ends else None
+        code = error.code()
+        position = self._positions[partition] if partition in self._ends else None
         if code == KafkaError.GROUP_AUTHORIZATION_FAILED:
             return  # librdkafka requests the coordinator of a group that is not used
         if code == KafkaError._PARTITION_EOF:

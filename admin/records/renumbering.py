@@ -25,7 +25,8 @@ class Numbering:
 
     def __init__(self, end: int = 0) -> None:
         self._olds, self._news = array("q", [0]), array("q", [end])  # where each run of adjacent offsets begins
-        self._old_end, self._end = 0, end
+        self._old_end = 0
+        self._end = end
 
     def add(self, offsets: Iterable[int]) -> None:
         """Assign the next new offsets to the records at these old offsets, which must be ascending."""
@@ -33,7 +34,8 @@ class Numbering:
             if offset != self._old_end:
                 self._olds.append(offset)
                 self._news.append(self._end)
-            self._old_end, self._end = offset + 1, self._end + 1
+            self._old_end = offset + 1
+            self._end = self._end + 1
 
     def translate(self, offset: int) -> int:
         """Return the new offset of the first record at or after an old offset, or else the new end."""
@@ -50,10 +52,10 @@ def with_translated_notes(block: Block, translate: Translate) -> Block:
     if None not in block.values:
         return block
     headers = [
-        [(name, _note(text, block.partition, translate) if text and name == REPLAYED else text) for name, text in some]
-        if some and key is None and value is None
-        else some
-        for key, value, some in zip(block.keys, block.values, block.headers, strict=True)
+        [(name, _note(text, block.partition, translate) if text and name == REPLAYED else text) for name, text in record_headers]
+        if record_headers and key is None and value is None
+        else record_headers
+        for key, value, record_headers in zip(block.keys, block.values, block.headers, strict=True)
     ]
     return replace(block, headers=headers)
 

@@ -32,12 +32,13 @@ class Replay:
 
     def __init__(self, admin: Admin, topic: str) -> None:
         """Start the transactional producer. Raises AdminError."""
-        self._admin, self._topic = admin, topic
+        self._admin = admin
+        self._topic = topic
         self._error: KafkaError | None = None
         admin.topics.describe(topic)
         self._partitions: dict[str, int] = {}
         names = [f"quorumlog-dlq-replay.{topic}"]
-        if any(topic.startswith(one.prefix) for one in if_offered(admin.tenants.visible) or ()):
+        if any(topic.startswith(tenant.prefix) for tenant in if_offered(admin.tenants.visible) or ()):
             names.append(f"{topic}.quorumlog-dlq-replay")  # the transactional ids of a tenant begin with its prefix
         self._id = ""
         for name in names:  # it stops the replays of each id that the user may use, and keeps the last one
@@ -52,7 +53,10 @@ class Replay:
         producer = clients.producer(self._admin.servers, settings, {"transactional.id": name})
         with clients.translated(self._admin.servers):
             producer.init_transactions(TIMEOUT_S)
-        self._id, self._producer, self._compression, self._error = name, producer, compression, None
+        self._id = name
+        self._producer = producer
+        self._compression = compression
+        self._error = None
 
     def send(self, letters: Iterable[Letter], target: Callable[[Letter], Target]) -> int:
         """Replay dead-letter records to the topics that `target` chooses, and return their number.
@@ -77,7 +81,7 @@ class Replay:
                 count += len(offsets)
             whole = with_records(self._admin, copies)
             # A refused copy aborts its transaction. If that has no other copy, no group can get one twice.
-            for batch in [[one] for one in whole] if any(map(router.shows_aborted, whole)) else in_batches(whole):
+            for batch in [[letter] for letter in whole] if any(map(router.shows_aborted, whole)) else in_batches(whole):
                 self._append([(letter, router.copy_of(letter)) for letter in batch])
             count += len(copies)
         return count
@@ -155,5 +159,6 @@ class Replay:
         """
         if topic not in self._partitions:
             self._partitions[topic] = len(self._admin.topics.describe(topic).partitions)
-        partition, count = letter.number(PARTITION), self._partitions[topic]
+        partition = letter.number(PARTITION)
+        count = self._partitions[topic]
         return letter.place[0] % count if partition is None or partition >= count else partition

@@ -58,7 +58,8 @@ def to_group(letter: Letter) -> Target:
 
     Raises InvalidInput. A share group has no such topic: with this target, a `Router` chooses a redelivery for its records.
     """
-    group, source = letter.causes.get(GROUP), letter.causes.get(TOPIC)
+    group = letter.causes.get(GROUP)
+    source = letter.causes.get(TOPIC)
     if not group or not source or ATTEMPTS not in letter.causes or letter.is_of_share_group:
         raise InvalidInput(
             f"dead-letter record {letter.place[0]}:{letter.place[1]} is not from a group with retries of quorumlog.clients; "
@@ -97,8 +98,10 @@ class Router:
     """
 
     def __init__(self, admin: Admin, target: Callable[[Letter], Target]) -> None:
-        self._admin, self._target = admin, target
-        self._refused, self._first_reason = 0, ""
+        self._admin = admin
+        self._target = target
+        self._refused = 0
+        self._first_reason = ""
         self._level = cache(admin.features.level)
         self._settings = cache(lambda group: admin.shares.settings([group]).get(group, {}) if group else {})
         self._starts = cache(lambda group: admin.shares.starts([group])[group] if group else {})
@@ -137,7 +140,9 @@ class Router:
         """Count the dead-letter records that a replay would send, by topic and share group. The group is empty for copies."""
         counts = Counter[tuple[str, str]]()
         for routes in map(self.route, in_batches(letters)):
-            counts.update((one.partition.topic, one.group) for one, offsets in routes.redeliveries.items() for _ in offsets)
+            counts.update(
+                (request.partition.topic, request.group) for request, offsets in routes.redeliveries.items() for _ in offsets
+            )
             counts.update((self._target_of(letter)[0], "") for letter in routes.copies)
         return counts
 
@@ -173,7 +178,7 @@ class Router:
         if not letter.is_of_share_group:
             return topic, headers
         expiry = self._settings(letter.group).get("share.record.expiry.header") or None
-        kept = [one for one in headers if one[0] not in (expiry, DELIVER_AT, DELIVER_AFTER, DELIVER_CANCEL, COPY_OF)]
+        kept = [header for header in headers if header[0] not in (expiry, DELIVER_AT, DELIVER_AFTER, DELIVER_CANCEL, COPY_OF)]
         return topic, [*kept, *_identities(letter, kept, self._secrets(topic), self._origins)]
 
     def shows_aborted(self, letter: Letter) -> bool:
@@ -182,7 +187,7 @@ class Router:
 
     def _may_read_aborted(self, topic: str, own_group: str) -> bool:
         try:
-            listed = [one.id for one in self._admin.groups.all().values() if one.type == SHARE]
+            listed = [group.id for group in self._admin.groups.all().values() if group.type == SHARE]
             groups = [own_group, *(group for group in listed if TopicPartition(topic, 0) in self._starts(group))]
             return any(self._settings(group).get("share.isolation.level") != "read_committed" for group in groups if group)
         except AdminError:  # a replay must not depend on the groups of others
@@ -203,7 +208,9 @@ class Router:
 
     def _is_of_queue(self, letter: Letter) -> bool:
         """Return whether the dead-letter record is from a queue, whose share group has the name of its topic."""
-        if letter.group != letter.causes.get(TOPIC) or any(one.name == letter.group for one in self._subscriptions()):
+        if letter.group != letter.causes.get(TOPIC) or any(
+            subscription.name == letter.group for subscription in self._subscriptions()
+        ):
             return False
         settings = self._settings(letter.group)
         # Before a downgrade, a queue loses the settings that distinguish it, except this one.
@@ -220,24 +227,28 @@ class Router:
 
     def _read_secrets(self, topic: str) -> dict[str, Sequence[str]]:
         """Return the valid secrets of each subscription of a topic, the newest first, as far as the user may read them."""
-        held, errors = read_secrets(self._admin, [one.name for one in self._subscriptions() if one.topic == topic])
+        secrets_by_name, errors = read_secrets(
+            self._admin, [subscription.name for subscription in self._subscriptions() if subscription.topic == topic]
+        )
         for error in errors.values():
             if not error.is_not_permitted:
                 raise error
-        return {name: one.valid_at(time.time()) for name, one in held.items()}
+        return {name: secrets.valid_at(time.time()) for name, secrets in secrets_by_name.items()}
 
 
 def _identities(
     letter: Letter, headers: Sequence[Header], secrets: Mapping[str, Sequence[str]], origins: Callable[[str], Origins]
 ) -> Iterator[Header]:
     """Yield for each subscription the header that lets a copy keep the webhook id of its original."""
-    source, message = letter.source, letter.record
+    source = letter.source
+    message = letter.record
     if source is None or not re.fullmatch("[0-9a-f]{32}", letter.topic_id):
         return
     timestamp = letter.number(TIMESTAMP) if letter.has_record else message.timestamp()[1]
     copy = Record(key=message.key(), value=message.value(), headers=tuple(headers))
     original = replace(copy, timestamp=-1 if timestamp is None else timestamp, headers=tuple(_own_headers(letter)))
-    topic_id, place = str(UUID(letter.topic_id)), (source[0].partition, source[1])
+    topic_id = str(UUID(letter.topic_id))
+    location = (source[0].partition, source[1])
     for name, valid in secrets.items():
-        original_id = webhook_id(name, origins(name).of(topic_id, place), place, original, valid)
+        original_id = webhook_id(name, origins(name).of(topic_id, location), location, original, valid)
         yield copy_header(name, original_id, copy, valid[0])

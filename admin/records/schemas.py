@@ -30,7 +30,8 @@ def encoding(read: Read, payloads: Payloads, topic: str) -> Read:
 
     Raises NotFound if there is no schema for values.
     """
-    keys, values = payloads.encoder(subject_of(topic, KEY)), payloads.encoder(subject_of(topic, VALUE))
+    keys = payloads.encoder(subject_of(topic, KEY))
+    values = payloads.encoder(subject_of(topic, VALUE))
     if values is None:
         raise NotFound(f"there is no schema for values of {topic!r}: see `quorumlog schema register {topic}-value FILE`")
     # An exported record may name its former schema in a header, which would override the new id.
@@ -43,7 +44,7 @@ def encoding(read: Read, payloads: Payloads, topic: str) -> Read:
                 record,
                 key=record.key if record.key is None or keys is None else keys.encode(record.key, is_key=True),
                 value=None if record.value is None else values.encode(record.value),
-                headers=[one for one in record.headers if one[0] not in outdated],
+                headers=[header for header in record.headers if header[0] not in outdated],
             )
         except PayloadError as error:
             raise LineError(str(error)) from error

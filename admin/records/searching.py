@@ -69,13 +69,13 @@ def _spellings(character: str) -> str:
 
     Python escapes all but ASCII, Go escapes &, and PHP escapes /.
     """
-    found = [rf"\x{{{ord(character):x}}}"]
-    for one in sorted({character, character.lower(), character.upper()}):
-        if len(one) == 1:
-            found.append("".join(rf"\\u{unit}" for unit in one.encode("utf-16-be").hex(" ", 2).split()))
+    alternatives = [rf"\x{{{ord(character):x}}}"]
+    for variant in sorted({character, character.lower(), character.upper()}):
+        if len(variant) == 1:
+            alternatives.append("".join(rf"\\u{unit}" for unit in variant.encode("utf-16-be").hex(" ", 2).split()))
     if character in SHORT_ESCAPES:
-        found.append(rf"\\{SHORT_ESCAPES[character]}")
-    return f"(?:{'|'.join(found)})"
+        alternatives.append(rf"\\{SHORT_ESCAPES[character]}")
+    return f"(?:{'|'.join(alternatives)})"
 
 
 def _by_text(decoder: LenientDecoder, contains: Callable[[bytes], bool], part: Part) -> Accepts:
@@ -86,8 +86,12 @@ def _by_text(decoder: LenientDecoder, contains: Callable[[bytes], bool], part: P
         return (value := decoder.decoded(message, VALUE)) is not None and contains(value)
 
     def in_headers(message: Message) -> bool:
-        found = headers_or_mark(message)
-        return bool(found) and found is not UNREADABLE and any(contains(b"%s=%s" % (n.encode(), v or b"")) for n, v in found)
+        headers = headers_or_mark(message)
+        return (
+            bool(headers)
+            and headers is not UNREADABLE
+            and any(contains(b"%s=%s" % (name.encode(), header_value or b"")) for name, header_value in headers)
+        )
 
     if part == "anywhere":
         return lambda message: in_value(message) or in_key(message) or in_headers(message)
@@ -104,7 +108,9 @@ class Search(Generic[Found]):
         self, reader: Reader, wanted: Mapping[TopicPartition, Span], accepts: Accepts | None, keep: Callable[[Message], Found]
     ) -> None:
         """Set up the search. `keep` extracts from a match what the caller needs, so that large records do not stay in memory."""
-        self._reader, self._accepts, self._keep = reader, accepts, keep
+        self._reader = reader
+        self._accepts = accepts
+        self._keep = keep
         self.rest = dict(wanted)
         self.total = sum(span.count for span in wanted.values())
         self.records = self.bytes = self.matches = 0
@@ -121,18 +127,19 @@ class Search(Generic[Found]):
         Raises AdminError.
         """
         for batch in self._batches(self.rest):
-            found, searched = self._matches(batch), batch
-            if is_full := count_max is not None and self.matches + len(found) >= count_max:
-                found = found[: (count_max or 0) - self.matches]
-                searched = batch[: 1 + next(index for index, one in enumerate(batch) if one is found[-1])]
-            for last in {(one.topic(), one.partition()): one for one in searched}.values():
-                place = partition_of(last)
-                self.rest[place] = Span((last.offset() or 0) + 1, self.rest[place].end)
-            self.matches += len(found)
-            yield [self._keep(one) for one in found]
+            matches = self._matches(batch)
+            searched = batch
+            if is_full := count_max is not None and self.matches + len(matches) >= count_max:
+                matches = matches[: (count_max or 0) - self.matches]
+                searched = batch[: 1 + next(index for index, message in enumerate(batch) if message is matches[-1])]
+            for last in {(message.topic(), message.partition()): message for message in searched}.values():
+                partition = partition_of(last)
+                self.rest[partition] = Span((last.offset() or 0) + 1, self.rest[partition].end)
+            self.matches += len(matches)
+            yield [self._keep(message) for message in matches]
             if is_full:
                 return
-        self.rest = {place: Span(span.end, span.end) for place, span in self.rest.items()}
+        self.rest = {partition: Span(span.end, span.end) for partition, span in self.rest.items()}
 
     def backward(self, count_max: int) -> Iterator[list[Found]]:
         """Search from the ends of the spans, and yield up to `count_max` matches in lists, which may be empty.
@@ -142,8 +149,11 @@ class Search(Generic[Found]):
         size = FIRST_WINDOW
         while self.matches < count_max and (longest := max((span.count for span in self.rest.values()), default=0)):
             # The same share of each partition covers about the same time.
-            share, started_s = size / sum(span.count for span in self.rest.values()), time.monotonic()
-            windows = {place: split(span, 8 + int(share * span.count), is_backward=True)[0] for place, span in self.rest.items()}
+            share = size / sum(span.count for span in self.rest.values())
+            started_s = time.monotonic()
+            windows = {
+                partition: split(span, 8 + int(share * span.count), is_backward=True)[0] for partition, span in self.rest.items()
+            }
             yield from self._window(windows, count_max - self.matches)
             took_s = max(WINDOW_S / 4, time.monotonic() - started_s)  # a coarse clock may not have advanced
             size = min(longest * len(windows), int(size * max(0.5, WINDOW_S / took_s)) + 1)
@@ -151,22 +161,29 @@ class Search(Generic[Found]):
     def _window(self, windows: Mapping[TopicPartition, Span], count_max: int) -> Iterator[list[Found]]:
         """Search one window of each partition, and yield the newest `count_max` matches at the end, the newest first."""
         kept: dict[TopicPartition, deque[tuple[int, int, Found]]] = {}
-        starts, count = {place: span.start for place, span in windows.items()}, 0
+        starts = {partition: span.start for partition, span in windows.items()}
+        count = 0
         for batch in self._batches(windows):
             for message in self._matches(batch):
                 entry = message.timestamp()[1], message.offset() or 0, self._keep(message)
                 kept.setdefault(partition_of(message), deque()).append(entry)
-                if (count := count + 1) > count_max:  # the oldest one is left to the next search
-                    place = min(kept, key=lambda one: kept[one][0][0])
-                    starts[place] = kept[place].popleft()[1] + 1
-                    if not kept[place]:
-                        del kept[place]
+                count = count + 1
+                if count > count_max:  # the oldest one is left to the next search
+                    partition = min(kept, key=lambda candidate: kept[candidate][0][0])
+                    starts[partition] = kept[partition].popleft()[1] + 1
+                    if not kept[partition]:
+                        del kept[partition]
             self._in_window += len(batch)
             yield []
-        self.rest, self._in_window = {place: Span(span.start, starts[place]) for place, span in self.rest.items()}, 0
+        self.rest = {partition: Span(span.start, starts[partition]) for partition, span in self.rest.items()}
+        self._in_window = 0
         self.matches += min(count, count_max)
-        entries = sorted((entry for some in kept.values() for entry in some), key=lambda entry: entry[:2], reverse=True)
-        yield [found for _, _, found in entries]
+        entries = sorted(
+            (entry for partition_entries in kept.values() for entry in partition_entries),
+            key=lambda entry: entry[:2],
+            reverse=True,
+        )
+        yield [result for _, _, result in entries]
 
     def _batches(self, wanted: Mapping[TopicPartition, Span]) -> Iterator[list[Message]]:
         for batch in self._reader.batches(dict(wanted)):

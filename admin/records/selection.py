@@ -17,16 +17,17 @@ def select(
 
     With `is_regex`, the names are regular expressions, which never select an internal topic.
     """
-    found = _matching(admin, topics) if is_regex else [admin.topics.describe(name) for name in dict.fromkeys(topics)]
-    return [place for topic in found for place in topic.places(partitions)]
+    selected = _matching(admin, topics) if is_regex else [admin.topics.describe(name) for name in dict.fromkeys(topics)]
+    return [partition for topic in selected for partition in topic.places(partitions)]
 
 
 def _matching(admin: Admin, patterns: Sequence[str]) -> list[Topic]:
     expressions = {pattern: expression(pattern, is_whole=True) for pattern in patterns}
-    known, found = admin.topics.all(), dict[str, Topic]()
+    all_topics = admin.topics.all()
+    selected = dict[str, Topic]()
     for pattern, matches in expressions.items():
-        some = {name: topic for name, topic in known.items() if not topic.is_internal and matches(name.encode())}
-        if not some:
+        matching = {name: topic for name, topic in all_topics.items() if not topic.is_internal and matches(name.encode())}
+        if not matching:
             raise NotFound(f"no topic matches {pattern!r}")
-        found |= some
-    return list(found.values())
+        selected |= matching
+    return list(selected.values())

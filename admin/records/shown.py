@@ -32,8 +32,8 @@ def iso_time(time_ms: int, precision: str) -> str:
 
 def headers_text(message: Message) -> bytes:
     """Format a record's headers as NAME=VALUE, separated by commas."""
-    found = headers_of(message) or ()
-    return b",".join(name.encode() + b"=" + (b"-" if value is None else bytes(value)) for name, value in found)
+    headers = headers_of(message) or ()
+    return b",".join(name.encode() + b"=" + (b"-" if value is None else bytes(value)) for name, value in headers)
 
 
 def _size(content: bytes | None) -> int:

@@ -48,8 +48,8 @@ def rows_of(source: Input, key: str | None = None, separator: str | None = None)
     """Yield each CSV row as a piece that contains a JSON object of strings. An empty field in the column `key` is no key."""
     table = Table(source.lines(), source.name, separator=separator, key=key)
     for number, row in table:
-        found = None if table.key_column is None else row[table.key_column].encode()
-        yield Piece(source.name, number, json.dumps(row, ensure_ascii=False).encode(), found or None)
+        row_key = None if table.key_column is None else row[table.key_column].encode()
+        yield Piece(source.name, number, json.dumps(row, ensure_ascii=False).encode(), row_key or None)
 
 
 def files_of(paths: Iterable[Path]) -> Iterator[Piece]:
@@ -88,12 +88,13 @@ def key_from_field(field: str) -> Split:
 
 def key_before(separator: str) -> Split:
     r"""Return a splitter that divides a line into key and value at the first separator. \t also stands for a tab."""
-    mark = re.compile(re.escape(separator.encode(errors="surrogateescape")) + (b"|\t" if separator == r"\t" else b""))
+    pattern = re.compile(re.escape(separator.encode(errors="surrogateescape")) + (b"|\t" if separator == r"\t" else b""))
 
     def split(line: bytes) -> tuple[bytes | None, bytes]:
-        if not (found := mark.search(line)):
+        match = pattern.search(line)
+        if not match:
             raise LineError(f"has no separator {separator!r}")
-        return line[: found.start()], line[found.end() :]
+        return line[: match.start()], line[match.end() :]
 
     return split
 

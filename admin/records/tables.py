@@ -26,7 +26,9 @@ class Table:
         self, lines: Iterable[str], name: str, *, separator: str | None = None, key: str | None = None, pads: bool = False
     ) -> None:
         """Read the header. With `pads`, a row may have fewer fields than the header."""
-        self._lines, self._name, self._pads = iter(lines), name, pads
+        self._lines = iter(lines)
+        self._name = name
+        self._pads = pads
         self._separator = self._given = separator
         self._header_line = 0
         self.columns: list[str] = []
@@ -74,7 +76,7 @@ class Table:
         self._has_blanks = self._separator != " " and 0 < unquoted.count(f"{self._separator} ") == unquoted.count(self._separator)
         lines = chain([line], islice(self._lines, TITLE_LINES_MAX))  # a name in quotation marks can have a line break
         is_open = bool(line.count('"') % 2)  # a quotation mark that is never closed would make the rows a part of a name
-        ended = (f"{one}\n" for one in lines)
+        ended = (f"{text}\n" for text in lines)
         reader = csv.reader(ended, delimiter=self._separator, skipinitialspace=self._has_blanks, strict=is_open)
         try:
             self.columns = _names(next(reader))
@@ -100,9 +102,13 @@ class Table:
             raise self._error(
                 number, f"it has {counted(len(fields), 'field')}, and the header in line {self._header_line} has {count}"
             )
-        if count == 1 and not self._given and (other := next((one for one in SEPARATORS[1:] if one in fields[0]), None)):
+        if (
+            count == 1
+            and not self._given
+            and (separator := next((candidate for candidate in SEPARATORS[1:] if candidate in fields[0]), None))
+        ):
             raise self._error(
-                number, f"it has a {other!r}, and the header in line {self._header_line} has none; name the separator"
+                number, f"it has a {separator!r}, and the header in line {self._header_line} has none; name the separator"
             )
         return dict(zip(self.columns, fields + [""] * (count - len(fields)), strict=False))
 

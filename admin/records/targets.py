@@ -40,7 +40,12 @@ WHILE_COPYING = {
     "message.timestamp.after.max.ms": ANY_TIME,
     # Stated, because a tenant can have other defaults. A topic can have an event id twice, headers of delays from before they
     # were switched on, and records whose schemas are restored later.
-    **{key: value for one in (DEDUPLICATION, DELAYS, VALIDATION) if one.switch for key, value in one.switch.off.items()},
+    **{
+        key: value
+        for feature in (DEDUPLICATION, DELAYS, VALIDATION)
+        if feature.switch
+        for key, value in feature.switch.off.items()
+    },
 }
 AFTERWARDS = (*WHILE_COPYING, "message.timestamp.difference.max.ms")
 RECORD_OVERHEAD = 4096  # of a batch with one record: its header, and that of the record
@@ -99,21 +104,24 @@ def plan_topic(
 
     Raises AdminError if the cluster does not accept the topic at all.
     """
-    wanted, notes, brokers = dict(settings), [], len(admin.metadata(()).brokers)
+    wanted = dict(settings)
+    notes = []
+    brokers = len(admin.metadata(()).brokers)
     if replicas > brokers:
         notes.append(f"{counted(brokers, 'replica')} instead of {replicas}: there are no more nodes")
         replicas = brokers
     if int(wanted.get(MIN_IN_SYNC, 1)) > replicas:
         notes.append(f"without {MIN_IN_SYNC}={wanted.pop(MIN_IN_SYNC)}, for which there are too few replicas")
-    answer = _try(admin, name, partitions, replicas, wanted)
-    if answer.error_code == ErrorCode.invalid_config:
+    result = _validate_creation(admin, name, partitions, replicas, wanted)
+    if result.error_code == ErrorCode.invalid_config:
         for key, value in list(wanted.items()):
-            if _try(admin, name, partitions, replicas, {key: value}).error_code == ErrorCode.invalid_config:
+            if _validate_creation(admin, name, partitions, replicas, {key: value}).error_code == ErrorCode.invalid_config:
                 notes.append(f"without {key}={wanted.pop(key)}, which the cluster refuses")
-        answer = _try(admin, name, partitions, replicas, wanted)
-    if (error := error_in(answer)) and error.code is not ErrorCode.topic_already_exists:
+        result = _validate_creation(admin, name, partitions, replicas, wanted)
+    error = error_in(result)
+    if error and error.code is not ErrorCode.topic_already_exists:
         raise Refused(error.code, f"the cluster does not accept topic {name!r}: {error.message}")
-    effective = {one.name: one.value for one in getattr(answer, "configs", None) or ()}
+    effective = {config.name: config.value for config in getattr(result, "configs", None) or ()}
     if largest + RECORD_OVERHEAD > int(effective.get(SIZE_MAX) or largest + RECORD_OVERHEAD):
         wanted[SIZE_MAX] = str(largest + RECORD_OVERHEAD)
         notes.append(f"with {SIZE_MAX}={wanted[SIZE_MAX]}, because the largest record has {largest} bytes")
@@ -126,7 +134,7 @@ def _age_limit(admin: Admin, name: str, replicas: int) -> AgeLimit | None:
     Tenants are requested only if the cluster refuses an unlimited retention, because other products do not have them.
     """
     forever = {"retention.ms": "-1"}
-    code = _try(admin, name, 1, replicas, forever).error_code
+    code = _validate_creation(admin, name, 1, replicas, forever).error_code
     if code == ErrorCode.topic_already_exists:
         try:
             admin.configs.alter(Resource.topic(name), forever, validate_only=True)
@@ -138,17 +146,18 @@ def _age_limit(admin: Admin, name: str, replicas: int) -> AgeLimit | None:
     return None
 
 
-def _try(admin: Admin, name: str, partitions: int, replicas: int, settings: Mapping[str, str]) -> Struct:
+def _validate_creation(admin: Admin, name: str, partitions: int, replicas: int, settings: Mapping[str, str]) -> Struct:
     """Validate the creation of a topic without performing it, and return the cluster's result for the topic."""
     configs = [{"name": key, "value": value} for key, value in settings.items()]
     topic = {"name": name, "num_partitions": partitions, "replication_factor": replicas, "configs": configs}
     body = {"topics": [topic], "validate_only": True, "timeout_ms": TIMEOUT_MS}
 
     def attempt() -> Struct:
-        answer: Struct = admin.transport.send(ApiKey.CREATE_TOPICS, body).topics[0]
-        if (error := error_in(answer, f"topic {name!r}")) and error.is_retriable:
+        result: Struct = admin.transport.send(ApiKey.CREATE_TOPICS, body).topics[0]
+        error = error_in(result, f"topic {name!r}")
+        if error and error.is_retriable:
             raise error
-        return answer
+        return result
 
     return admin.transport.persist(attempt)
 
@@ -179,14 +188,15 @@ def create_for_copying(admin: Admin, target: NewTarget) -> None:
 
 def adopt(admin: Admin, name: str, temporary: Mapping[str, str] = WHILE_COPYING) -> None:
     """Give an existing topic the temporary settings under which it accepts and keeps old records."""
-    known = admin.configs.describe(Resource.topic(name))
-    changes: dict[str, str | None] = dict.fromkeys(key for key in AFTERWARDS if key in own(known))
-    admin.configs.alter(Resource.topic(name), changes | {key: value for key, value in temporary.items() if key in known})
+    described = admin.configs.describe(Resource.topic(name))
+    changes: dict[str, str | None] = dict.fromkeys(key for key in AFTERWARDS if key in own(described))
+    admin.configs.alter(Resource.topic(name), changes | {key: value for key, value in temporary.items() if key in described})
 
 
 def settle(admin: Admin, name: str, settings: Mapping[str, str]) -> None:
     """Replace a topic's temporary settings by its final ones, after the records are copied."""
-    topic, present = Resource.topic(name), own_settings(admin, name)
+    topic = Resource.topic(name)
+    present = own_settings(admin, name)
     changes = {key: settings.get(key) for key in AFTERWARDS if key in settings or key in present}
     try:
         admin.configs.alter(topic, changes)
@@ -224,7 +234,9 @@ def set_everywhere(admin: Admin, name: str, key: str, value: str) -> None:
     body = {"resources": [{"resource_type": int(Kind.TOPIC), "resource_name": name, "configuration_keys": [key]}]}
 
     def confirm(node: int) -> None:
-        if [one.value for one in admin.transport.send(ApiKey.DESCRIBE_CONFIGS, body, node=node).results[0].configs] != [value]:
+        if [config.value for config in admin.transport.send(ApiKey.DESCRIBE_CONFIGS, body, node=node).results[0].configs] != [
+            value
+        ]:
             raise Unavailable(f"broker {node} does not have {key}={value} of {name} yet")
 
     admin.configs.alter(Resource.topic(name), {key: value})
@@ -238,7 +250,7 @@ def own_settings(admin: Admin, name: str) -> dict[str, str]:
 
 def own(described: Settings) -> dict[str, str]:
     """Return those of a topic's described settings that are set on the topic itself, without defaults."""
-    return {key: one.value for key, one in described.items() if one.source == "topic" and one.value is not None}
+    return {key: setting.value for key, setting in described.items() if setting.source == "topic" and setting.value is not None}
 
 
 def topic_id(admin: Admin, name: str) -> str:
@@ -248,5 +260,5 @@ def topic_id(admin: Admin, name: str) -> str:
 
 def ends(admin: Admin, name: str, partitions: int) -> dict[int, int]:
     """Fetch the end offset of each partition of a topic."""
-    found = admin.topics.offsets([TopicPartition(name, number) for number in range(partitions)], LATEST)
-    return {place.partition: offset or 0 for place, offset in found.items()}
+    offsets = admin.topics.offsets([TopicPartition(name, number) for number in range(partitions)], LATEST)
+    return {partition.partition: offset or 0 for partition, offset in offsets.items()}

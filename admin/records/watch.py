@@ -23,7 +23,8 @@ class ClusterWatch:
     """
 
     def __init__(self, servers: Servers, notify: Callable[[str], None]) -> None:
-        self._servers, self._notify = servers, notify
+        self._servers = servers
+        self._notify = notify
         self._last_record_s = time.monotonic()
         self.complaint: str | None = None
         self._is_over = threading.Event()

@@ -50,7 +50,8 @@ class TopicWriting:
 
     def __init__(self, servers: Servers, topic: str, size_max: int) -> None:
         """Create the producer. `size_max` is the topic's max.message.bytes, which limits whole batches."""
-        self._servers, self._topic = servers, topic
+        self._servers = servers
+        self._topic = topic
         self._error: KafkaError | None = None
         # The error that ends the producer is raised here; librdkafka would also log it.
         quiet = logging.Logger("producer", logging.CRITICAL + 1)
@@ -75,8 +76,10 @@ class TopicWriting:
 
         Raises AdminError if the cluster refuses a record, or does not store any for a long time.
         """
-        produce, on_delivery = self._producer.produce, self._on_delivery
-        topic, partition = self._topic, block.partition
+        produce = self._producer.produce
+        on_delivery = self._on_delivery
+        topic = self._topic
+        partition = block.partition
         columns: Iterable[tuple[Any, ...]] = zip(block.values, block.keys, block.times_ms, block.headers, strict=True)
         for value, key, time_ms, headers in columns:
             while True:
@@ -94,13 +97,15 @@ class TopicWriting:
                     self._check()
         self._poll(0)
 
-    def _wait(self, most: int) -> None:
+    def _wait(self, pending_max: int) -> None:
         """Wait until at most `pending_max` records are unacknowledged. Raises AdminError if none is stored for STALL_S."""
-        last_count, last_s = len(self._producer), time.monotonic()
-        while (count := len(self._producer)) > most:
+        last_count = len(self._producer)
+        last_s = time.monotonic()
+        while (count := len(self._producer)) > pending_max:
             self._poll(POLL_S)
             if len(self._producer) < last_count:
-                last_count, last_s = len(self._producer), time.monotonic()
+                last_count = len(self._producer)
+                last_s = time.monotonic()
             elif time.monotonic() - last_s > STALL_S:
                 reason = clients.complaint(self._servers) or "its partitions may lack a leader or in-sync replicas"
                 raise AdminError(f"{self._topic} stores none of {counted(count, 'record')} for {STALL_S:g} s: {reason}")
