@@ -52,7 +52,7 @@ class Acls:
 
         resources = self._transport.persist(attempt).resources
         try:
-            return [_acl(resource, one) for resource in resources for one in resource.acls]
+            return [_acl(resource, entry) for resource in resources for entry in resource.acls]
         except ValueError as error:
             raise Unsupported(f"the cluster has an ACL of an unknown kind: {error}") from error
 
@@ -70,10 +70,10 @@ class Acls:
         `lists` names the list fields of the request and of the response. `names` are the fields of one ACL in the request.
         """
 
-        def send(node: Node, some: list[Acl]) -> Mapping[Acl, Refused | None]:
+        def send(node: Node, pending: list[Acl]) -> Mapping[Acl, Refused | None]:
             outcomes: dict[Acl, Refused | None] = {}
-            for start in range(0, len(some), AT_ONCE_MAX):
-                part = some[start : start + AT_ONCE_MAX]
+            for start in range(0, len(pending), AT_ONCE_MAX):
+                part = pending[start : start + AT_ONCE_MAX]
                 body = {lists[0]: [dict(zip(names, astuple(acl), strict=True)) for acl in part]}
                 outcomes |= zip(part, map(_error, getattr(self._transport.send(api, body, node=node), lists[1])), strict=False)
             return outcomes
@@ -88,6 +88,6 @@ def _error(result: Struct) -> Refused | None:
     return error_in(result) or next(filter(None, map(error_in, getattr(result, "matching_acls", ()))), None)
 
 
-def _acl(resource: Struct, one: Struct) -> Acl:
+def _acl(resource: Struct, entry: Struct) -> Acl:
     about = ResourceType(resource.resource_type), PatternType(resource.pattern_type), resource.resource_name
-    return Acl(*about, one.principal, one.host, Operation(one.operation), Permission(one.permission_type))
+    return Acl(*about, entry.principal, entry.host, Operation(entry.operation), Permission(entry.permission_type))

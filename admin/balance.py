@@ -74,20 +74,23 @@ class Balance:
     """Previews, starts and stops the controller's balancing of replicas. Each method raises AdminError."""
 
     def __init__(self, transport: Transport, topics: Topics, configs: Configs, moves: Moves) -> None:
-        self._transport, self._topics, self._configs, self._moves = transport, topics, configs, moves
+        self._transport = transport
+        self._topics = topics
+        self._configs = configs
+        self._moves = moves
 
     def plan(self) -> Plan:
         """Return the moves that the controller is making and would make.
 
         Raises Unsupported if the cluster has no such balancer.
         """
-        found = self._transport.persist(lambda: self._configs.state(ALL_BROKERS, BALANCE.name))
-        if found is None:
+        report = self._transport.persist(lambda: self._configs.state(ALL_BROKERS, BALANCE.name))
+        if report is None:
             raise Unsupported(
                 "this cluster does not describe its balance: its nodes are not quorumlog, or older than this command"
             )
         lists = (("before", Load), ("after", Load), ("moves", PlannedMove))
-        return typed(Plan, found | {name: [typed(kind, one) for one in found[name]] for name, kind in lists})
+        return typed(Plan, report | {name: [typed(kind, item) for item in report[name]] for name, kind in lists})
 
     def topics_of(self, plan: Plan) -> list[str]:
         """Return the topics that the plan may move. These are all topics if the plan is incomplete or has to wait."""
@@ -109,13 +112,15 @@ class Balance:
 
         `planned` is the number of moves, for the progress report. Raises Stalled if nothing moves for `stalled_s`.
         """
-        standstill, reason, left = Standstill(stalled_s), "", planned
+        standstill = Standstill(stalled_s)
+        reason = ""
+        left = planned
         with observer.progress("balancing", planned) as advance:
             while (plan := self.plan()).is_running:
                 if plan.waits_for not in ("", reason):
                     observer.notify(f"waiting: {(reason := plan.waits_for)}")
-                copied = [one.size for one in self._moves.copies().values()] if plan.moving else []
-                if standstill.is_over((plan.moving, copied, [(one.replicas, one.leaders) for one in plan.before])):
+                copied = [copy.size for copy in self._moves.copies().values()] if plan.moving else []
+                if standstill.is_over((plan.moving, copied, [(load.replicas, load.leaders) for load in plan.before])):
                     raise Stalled(
                         f"nothing has moved for {stalled_s:g} s: {plan.waits_for or 'see `quorumlog topics reassignments`'}. "
                         "The controller continues when it can, and a throttle stays. `quorumlog balance stop` ends the balance"

@@ -45,7 +45,8 @@ def processor_ms(load: Load) -> float:
 
     The cost of a record grows with its replicas, and that of a group with its partitions.
     """
-    batches, megabytes = load.bytes_per_s / load.batch_bytes, load.bytes_per_s / MB
+    batches = load.bytes_per_s / load.batch_bytes
+    megabytes = load.bytes_per_s / MB
     producing = (batches * BATCH_MS + megabytes * WRITE_MS) * load.replicas / MEASURED_REPLICAS
     deliveries = min(batches, load.partitions / DELIVERY_INTERVAL_S)  # further batches are assumed to share these fetches
     consuming = megabytes * READ_MS + deliveries * DELIVERY_MS + load.partitions * POLL_US / 1000

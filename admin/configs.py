@@ -140,35 +140,38 @@ class Configs:
 
     def describe_all(self, resources: Iterable[Resource], names: Collection[str] | None = None) -> dict[Resource, Settings]:
         """Return the named settings, or all, of each of several resources. Each broker describes itself."""
-        marked = _unknown_topics()
+        finalize = _unknown_topic_finalizer()
 
-        def send(node: Node, some: list[Resource]) -> dict[Resource, Settings | AdminError]:
-            results = self._describe(node, some, names)
-            return {_resource(one): marked(error_in(one, str(_resource(one)))) or _settings(one) for one in results}
+        def send(node: Node, pending: list[Resource]) -> dict[Resource, Settings | AdminError]:
+            results = self._describe(node, pending, names)
+            return {
+                _resource(result): finalize(error_in(result, str(_resource(result)))) or _settings(result) for result in results
+            }
 
-        return self._transport.scatter(resources, send, lambda some: {one: _node_of(one) for one in some})
+        return self._transport.scatter(resources, send, lambda pending: {resource: _node_of(resource) for resource in pending})
 
     def documented(self, resource: Resource) -> dict[str, Documented]:
         """Return all settings of a resource by name, each with its documentation and its inherited value."""
         wanted = _named(resource) | {"configuration_keys": None}
         body = {"resources": [wanted], "include_synonyms": True, "include_documentation": True}
-        marked, node = _unknown_topics(), _node_of(resource)
+        finalize = _unknown_topic_finalizer()
+        node = _node_of(resource)
         if isinstance(node, AdminError):
             raise node
 
         def attempt() -> Struct:
             result: Struct = self._transport.send(ApiKey.DESCRIBE_CONFIGS, body, node=node).results[0]
-            if error := marked(error_in(result, str(resource))):
+            if error := finalize(error_in(result, str(resource))):
                 raise error
             return result
 
         result = self._transport.persist(attempt)
-        entries = {one.name: one for one in result.configs}
-        return {name: _documented(one, entries[name], resource) for name, one in _settings(result).items()}
+        entries = {entry.name: entry for entry in result.configs}
+        return {name: _documented(setting, entries[name], resource) for name, setting in _settings(result).items()}
 
     def of_topic(self, name: str) -> dict[str, str]:
         """Return the values of all settings of a topic, defaults included."""
-        return {key: one.value for key, one in self.describe(Resource.topic(name)).items() if one.value is not None}
+        return {key: setting.value for key, setting in self.describe(Resource.topic(name)).items() if setting.value is not None}
 
     def alter(self, resource: Resource, changes: Changes, *, validate_only: bool = False) -> None:
         """Change some settings of a resource. The others stay as they are."""
@@ -178,20 +181,22 @@ class Configs:
             error = failure.errors[resource]
             lists_defaults = resource != ALL_BROKERS and resource.kind is not Kind.TENANT
             if error.code is ErrorCode.invalid_config and lists_defaults:
-                self._refuse_unknown(resource, [one.name for one in _changes(changes) if one.operation is Operation.SET])
+                self._refuse_unknown(resource, [change.name for change in _changes(changes) if change.operation is Operation.SET])
             raise error from None
 
     def alter_all(self, changes: Mapping[Resource, Changes], *, validate_only: bool = False) -> None:
         """Change some settings of each of several resources. The other settings stay as they are."""
-        marked = _unknown_topics()
+        finalize = _unknown_topic_finalizer()
 
-        def send(node: Node, some: list[Resource]) -> dict[Resource, AdminError | None]:
-            resources = [_named(one) | {"configs": [_entry(change) for change in _changes(changes[one])]} for one in some]
+        def send(node: Node, pending: list[Resource]) -> dict[Resource, AdminError | None]:
+            resources = [
+                _named(resource) | {"configs": [_entry(change) for change in _changes(changes[resource])]} for resource in pending
+            ]
             body = {"resources": resources, "validate_only": validate_only}
             results = self._transport.send(ApiKey.INCREMENTAL_ALTER_CONFIGS, body, node=node).responses
-            return {_resource(one): marked(error_in(one, str(_resource(one)))) for one in results}
+            return {_resource(result): finalize(error_in(result, str(_resource(result)))) for result in results}
 
-        self._transport.scatter(changes, send, lambda some: {one: _node_of(one) for one in some})
+        self._transport.scatter(changes, send, lambda pending: {resource: _node_of(resource) for resource in pending})
 
     def resources(self, *kinds: Kind) -> list[Resource]:
         """List the resources of these kinds, or of all kinds. Raises Unsupported before Kafka 4.1."""
@@ -207,37 +212,37 @@ class Configs:
         """
         (result,) = self._describe(node, [resource], [name], timeout_s)
         entries = checked(result, str(resource)).configs
-        if len(lists := [one.value for one in entries if one.name == name]) > 1:
+        if len(lists := [entry.value for entry in entries if entry.name == name]) > 1:
             return [item for text in lists for item in state_in({name: text}, name)]
-        return state_in({one.name: one.value for one in entries}, name)
+        return state_in({entry.name: entry.value for entry in entries}, name)
 
     def _describe(
         self, node: Node, resources: list[Resource], names: Collection[str] | None, timeout_s: float | None = None
     ) -> Sequence[Struct]:
         keys = None if names is None else list(names)
-        body = {"resources": [_named(one) | {"configuration_keys": keys} for one in resources]}
+        body = {"resources": [_named(resource) | {"configuration_keys": keys} for resource in resources]}
         return tuple(self._transport.send(ApiKey.DESCRIBE_CONFIGS, body, node=node, timeout_s=timeout_s).results)
 
     def _refuse_unknown(self, resource: Resource, names: Iterable[str]) -> None:
         """Raise InvalidInput if one of the names is not a setting of the resource."""
         try:
-            known = self.describe(resource)
+            current = self.describe(resource)
         except Refused:  # the user may change settings, but not see them
             return
-        refuse_unknown(resource.kind.name.lower(), names, known)
+        refuse_unknown(resource.kind.name.lower(), names, current)
 
 
 def changes_of(settings: Iterable[tuple[str, str]], deleted: Iterable[str]) -> list[Change]:
     """Return the changes that set some settings, and reset others to their defaults."""
     return [
         *(Change(name, Operation.SET, value) for name, value in settings),
-        *(Change(one, Operation.DELETE) for one in deleted),
+        *(Change(name, Operation.DELETE) for name in deleted),
     ]
 
 
 def values_of(settings: Settings) -> dict[str, str]:
     """Return the value of each setting by name. A setting without a value has an empty string."""
-    return {name: one.value or "" for name, one in settings.items()}
+    return {name: setting.value or "" for name, setting in settings.items()}
 
 
 def state_in(values: Mapping[str, str | None], name: str) -> Any:
@@ -249,7 +254,7 @@ def state_in(values: Mapping[str, str | None], name: str) -> Any:
         raise AdminError(f"the value of {name} is no JSON: {error}") from None
 
 
-def _unknown_topics() -> Callable[[Refused | None], Refused | None]:
+def _unknown_topic_finalizer() -> Callable[[Refused | None], Refused | None]:
     """Return a function that makes the error of an unknown topic final, once metadata has had the time to spread."""
     deadline = time.monotonic() + METADATA_LAG_S
 
@@ -296,8 +301,10 @@ def _documented(setting: Setting, entry: Struct, resource: Resource) -> Document
 
     The synonyms of a setting are its values at each source, in the order of their precedence.
     """
-    others = (one for one in getattr(entry, "synonyms", ()) if SOURCES.get(one.source) != resource.kind.name.lower())
-    return Documented(setting, getattr(entry, "documentation", None) or "", next(map(_in_milliseconds, others), None))
+    inherited = (
+        synonym for synonym in getattr(entry, "synonyms", ()) if SOURCES.get(synonym.source) != resource.kind.name.lower()
+    )
+    return Documented(setting, getattr(entry, "documentation", None) or "", next(map(_in_milliseconds, inherited), None))
 
 
 def _in_milliseconds(synonym: Struct) -> str | None:
@@ -309,6 +316,8 @@ def _in_milliseconds(synonym: Struct) -> str | None:
 
 def _settings(result: Struct) -> Settings:
     return {
-        one.name: Setting(one.name, one.value, SOURCES.get(one.config_source, "unknown"), one.read_only, one.is_sensitive)
-        for one in sorted(result.configs, key=lambda one: one.name)
+        entry.name: Setting(
+            entry.name, entry.value, SOURCES.get(entry.config_source, "unknown"), entry.read_only, entry.is_sensitive
+        )
+        for entry in sorted(result.configs, key=lambda entry: entry.name)
     }

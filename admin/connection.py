@@ -44,7 +44,9 @@ class NodeUnavailable(Unavailable):
     was_sent = False  # the node may have received the request
 
     def __init__(self, address: str, finding: Finding, detail: str = "", *, is_guess: bool = False) -> None:
-        self.address, self.finding, self.detail = address, finding, detail
+        self.address = address
+        self.finding = finding
+        self.detail = detail
         self.is_retriable = is_guess or finding is not Finding.REFUSING
         super().__init__(f"{address} {finding.value}{f' ({detail})' if detail else ''}")
 
@@ -163,7 +165,8 @@ class Connection:
 
     def _exchange(self, request: Request, timeout_s: float, bytes_max: int) -> Struct:
         assert self._socket is not None, "the connection is closed"
-        frame, deadline = self.conversation.encode(request), time.monotonic() + timeout_s
+        frame = self.conversation.encode(request)
+        deadline = time.monotonic() + timeout_s
         self._socket.settimeout(timeout_s)
         self._socket.sendall(len(frame).to_bytes(4) + frame)
         size = int.from_bytes(_receive(self._socket, 4, deadline))

@@ -39,7 +39,8 @@ def examine(connection: Connection) -> Contact:
 
     Raises NodeUnavailable. A server that has no metadata quorum, or hides it from the user, counts as healthy.
     """
-    address, conversation = connection.address, connection.conversation
+    address = connection.address
+    conversation = connection.conversation
     has_quorum = conversation.version_of(ApiKey.DESCRIBE_QUORUM) is not None
     request = Request(ApiKey.DESCRIBE_QUORUM, QUORUM) if has_quorum else Request(ApiKey.METADATA, {"topics": []}, range(1, 100))
     try:
@@ -71,7 +72,9 @@ def make_contact(addresses: Sequence[str], attempt: Callable[[str], Contact]) ->
             results.put(error)
 
     failures = {address: NodeUnavailable(address, Finding.SILENT, "no answer in time") for address in addresses}
-    waiting, unanswered, deadline = list(failures), len(failures), 0.0
+    waiting = list(failures)
+    unanswered = len(failures)
+    deadline = 0.0
     while unanswered and (waiting or time.monotonic() < deadline):
         if waiting:
             threading.Thread(target=run, args=(waiting.pop(0),), name="contact", daemon=True).start()
@@ -91,15 +94,16 @@ def make_contact(addresses: Sequence[str], attempt: Callable[[str], Contact]) ->
 def _without_quorum(failures: Sequence[NodeUnavailable]) -> Contact:
     """Return a node that responds but knows no leader. If there is none, raise the error that best explains the failures."""
     details = "; ".join(map(str, failures))
-    if leaderless := [one.address for one in failures if one.finding is Finding.LEADERLESS]:
+    if leaderless := [failure.address for failure in failures if failure.finding is Finding.LEADERLESS]:
         complaint = f"the cluster has no quorum: a majority of its voters must be up and reach each other. {details}"
         return Contact(leaderless[0], complaint=complaint)
-    if refusals := [one for one in failures if one.finding in (Finding.REFUSING, Finding.UNVERIFIED)]:
-        kind = WrongLogin if any(one.is_wrong_login for one in refusals) else AdminError
-        raise (Unavailable if all(one.is_retriable for one in refusals) else kind)("; ".join(map(str, refusals)))
-    if all(one.finding is Finding.FOREIGN for one in failures):
+    if refusals := [failure for failure in failures if failure.finding in (Finding.REFUSING, Finding.UNVERIFIED)]:
+        kind = WrongLogin if any(refusal.is_wrong_login for refusal in refusals) else AdminError
+        raise (Unavailable if all(refusal.is_retriable for refusal in refusals) else kind)("; ".join(map(str, refusals)))
+    if all(failure.finding is Finding.FOREIGN for failure in failures):
         raise Unavailable(f"{details}: is this the port for Kafka clients, and does it need TLS?")
-    reasons, where = {one.detail for one in failures}, ",".join(one.address for one in failures)
+    reasons = {failure.detail for failure in failures}
+    where = ",".join(failure.address for failure in failures)
     error = Unavailable(f"no node answers at {where}: {reasons.pop()}" if len(reasons) == 1 else f"no node answers: {details}")
     hint = "`quorumlog local up` starts a cluster at this address, and --bootstrap-server names another cluster."
     raise error.with_details([hint] if where == LOCAL_ADDRESS else [])

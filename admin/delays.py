@@ -59,7 +59,9 @@ class Delays:
     """Counts, lists and cancels delayed records that are not due yet. Each method raises AdminError."""
 
     def __init__(self, transport: Transport, topics: Topics, configs: Configs) -> None:
-        self._transport, self._topics, self._configs = transport, topics, configs
+        self._transport = transport
+        self._topics = topics
+        self._configs = configs
 
     def counts(self, topic: str) -> list[Waiting]:
         """Return the number of waiting records for each partition of a topic, in order.
@@ -69,14 +71,16 @@ class Delays:
 
         def attempt() -> list[Waiting]:
             described = self._topics.describe(topic)
-            found = {
-                one["partition"]: typed(Waiting, one)
+            by_partition = {
+                entry["partition"]: typed(Waiting, entry)
                 for node in sorted(set(described.leaders().values()))
-                for one in self._state(topic, WAITING_COUNTS.name, node)
+                for entry in self._state(topic, WAITING_COUNTS.name, node)
             }
-            if missing := [place for place in described.places() if place.partition not in found]:
+            if missing := [
+                topic_partition for topic_partition in described.places() if topic_partition.partition not in by_partition
+            ]:
                 raise Unavailable(f"{missing[0]} has no leader")
-            return [found[one.number] for one in described.partitions]
+            return [by_partition[partition.number] for partition in described.partitions]
 
         return self._transport.persist(attempt)
 
@@ -84,7 +88,7 @@ class Delays:
         """Return a warning that a backup or copy of the topic omits its waiting records, or None if none waits."""
         try:
             # Records may wait although the setting is off.
-            waiting = sum(one.waiting for one in self.counts(topic)) if ENABLE in settings else 0
+            waiting = sum(count.waiting for count in self.counts(topic)) if ENABLE in settings else 0
         except Unsupported:
             return None
         if not waiting:
@@ -102,27 +106,29 @@ class Delays:
         Records of an open transaction are found only by their id.
         """
         name = None if record_id is None else _encoded(record_id)
-        wanted = {place.partition for place in self._topics.describe(topic).places(partitions)}
-        each = [
-            self._records(topic, one.partition, name) for one in self.counts(topic) if one.waiting and one.partition in wanted
+        wanted = {topic_partition.partition for topic_partition in self._topics.describe(topic).places(partitions)}
+        per_partition = [
+            self._records(topic, count.partition, name)
+            for count in self.counts(topic)
+            if count.waiting and count.partition in wanted
         ]
         if name is not None:  # they come in the order of their offsets
-            each = [iter(sorted(records, key=_order)) for records in each]
-        return list(islice(heapq.merge(*each, key=_order), limit))
+            per_partition = [iter(sorted(records, key=_order)) for records in per_partition]
+        return list(islice(heapq.merge(*per_partition, key=_order), limit))
 
     def cancel(self, topic: str, record_id: str, partitions: Sequence[int] = (), *, validate_only: bool = False) -> Cancellation:
         """Cancel the waiting records with this id; the result is empty if there are none. It needs WRITE on the topic, too."""
         if record_id.startswith(OFFSET_ID) and len(self._topics.describe(topic).places(partitions)) != 1:
             raise InvalidInput(f"{record_id} is an offset, which each partition has: name one partition")
-        found = self.records(topic, partitions, record_id=record_id)
-        if found and self._configs.of_topic(topic).get(ENABLE) != "true":
+        waiting = self.records(topic, partitions, record_id=record_id)
+        if waiting and self._configs.of_topic(topic).get(ENABLE) != "true":
             raise InvalidInput(f"topic {topic!r} would take a cancellation for an ordinary record: set {ENABLE}=true first")
-        for number in () if validate_only else sorted({one.partition for one in found}):
+        for number in () if validate_only else sorted({record.partition for record in waiting}):
             self._send_cancellation(TopicPartition(topic, number), _encoded(record_id))
-        now_ms = {one.partition: one.now_ms for one in self.counts(topic)} if found else {}
+        now_ms = {count.partition: count.now_ms for count in self.counts(topic)} if waiting else {}
         return Cancellation(
-            cancelled=[one for one in found if one.due_ms > now_ms[one.partition]],
-            too_late=[one for one in found if one.due_ms <= now_ms[one.partition]],
+            cancelled=[record for record in waiting if record.due_ms > now_ms[record.partition]],
+            too_late=[record for record in waiting if record.due_ms <= now_ms[record.partition]],
         )
 
     def _records(self, topic: str, number: int, name: bytes | None) -> Iterator[DelayedRecord]:
@@ -133,24 +139,24 @@ class Delays:
             return self._state(topic, f"{WAITING_RECORDS.name}:{json.dumps(query)}", self._leader(TopicPartition(topic, number)))
 
         while page := self._transport.persist(attempt):
-            for one in page:
-                shown = _text(one["id"]) or f"{OFFSET_ID}{one['offset']}"
-                key = None if one["key"] is None else _text(one["key"])
-                yield typed(DelayedRecord, one | {"partition": number, "id": shown, "key": key})
+            for entry in page:
+                shown = _text(entry["id"]) or f"{OFFSET_ID}{entry['offset']}"
+                key = None if entry["key"] is None else _text(entry["key"])
+                yield typed(DelayedRecord, entry | {"partition": number, "id": shown, "key": key})
             query["after"] = page[-1]["due_ms"], page[-1]["offset"]
 
-    def _send_cancellation(self, place: TopicPartition, name: bytes) -> None:
+    def _send_cancellation(self, topic_partition: TopicPartition, name: bytes) -> None:
         """Produce the record that cancels the partition's delayed records with this id."""
         from quorumlog.wire.records.record import Record, build_batch  # it loads the libraries for compression
 
         # A compacted topic needs a key. An empty one limits the cancellation to this partition.
         batch = build_batch([Record(timestamp=int(time.time() * 1000), key=b"", headers=((DELIVER_CANCEL, name),))])
-        topics = [{"name": place.topic, "partition_data": [{"index": place.partition, "records": batch}]}]
+        topics = [{"name": topic_partition.topic, "partition_data": [{"index": topic_partition.partition, "records": batch}]}]
         body = {"acks": -1, "timeout_ms": PRODUCE_TIMEOUT_MS, "topic_data": topics}
 
         def attempt() -> None:
-            response = self._transport.send(ApiKey.PRODUCE, body, node=self._leader(place), versions=PRODUCE_VERSIONS)
-            checked(response.responses[0].partition_responses[0], str(place))
+            response = self._transport.send(ApiKey.PRODUCE, body, node=self._leader(topic_partition), versions=PRODUCE_VERSIONS)
+            checked(response.responses[0].partition_responses[0], str(topic_partition))
 
         self._transport.persist(attempt)
 
@@ -161,9 +167,10 @@ class Delays:
             raise Unsupported("this cluster has no delayed records")
         return state
 
-    def _leader(self, place: TopicPartition) -> int:
-        if (leader := self._topics.describe(place.topic).leaders().get(place)) is None:
-            raise Unavailable(f"{place} has no leader")
+    def _leader(self, partition: TopicPartition) -> int:
+        leader = self._topics.describe(partition.topic).leaders().get(partition)
+        if leader is None:
+            raise Unavailable(f"{partition} has no leader")
         return leader
 
 

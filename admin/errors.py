@@ -69,7 +69,8 @@ class Refused(AdminError):
         try:
             self.code = ErrorCode(code)
         except ValueError:  # of a newer version of Kafka
-            self.code, message = ErrorCode.unknown_server_error, message or f"error {code}"
+            self.code = ErrorCode.unknown_server_error
+            message = message or f"error {code}"
         self.is_retriable = self.code.retriable or self.code is ErrorCode.broker_not_available
         if not message:
             kind = NOT_PERMITTED.get(self.code)
@@ -86,11 +87,12 @@ class PartialFailure(AdminError):
     """
 
     def __init__(self, results: Mapping[Any, Any], errors: Mapping[Any, AdminError]) -> None:
-        self.results, self.errors = dict(results), dict(errors)
+        self.results = dict(results)
+        self.errors = dict(errors)
         self.code = next(iter(errors.values())).code
         reasons = list(dict.fromkeys(map(str, errors.values())))
-        more = f"; and {len(reasons) - FAILURES_SHOWN} more" if len(reasons) > FAILURES_SHOWN else ""
-        super().__init__("; ".join(reasons[:FAILURES_SHOWN]) + more)
+        suffix = f"; and {len(reasons) - FAILURES_SHOWN} more" if len(reasons) > FAILURES_SHOWN else ""
+        super().__init__("; ".join(reasons[:FAILURES_SHOWN]) + suffix)
 
 
 def error_in(result: Struct, subject: str = "") -> Refused | None:
@@ -101,7 +103,8 @@ def error_in(result: Struct, subject: str = "") -> Refused | None:
 
 def checked(result: Struct, subject: str = "") -> Struct:
     """Return a response, or one of its items, unchanged. Raises Refused if it has an error code."""
-    if (error := error_in(result, subject)) is not None:
+    error = error_in(result, subject)
+    if error is not None:
         raise error
     return result
 

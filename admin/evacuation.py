@@ -29,8 +29,10 @@ def drain(admin: Admin, node_id: int) -> NodeState:
 
 def decommission(admin: Admin, state: State, node_id: int, bytes_per_s: int | None) -> list[str]:
     """Begin to move the replicas of a node to other nodes. Return the topics that were throttled for this."""
-    held = [name for name, topic in state.topics.items() if any(node_id in one.replicas for one in topic.partitions)]
-    if throttled := held if bytes_per_s else []:
+    hosted_topics = [
+        name for name, topic in state.topics.items() if any(node_id in partition.replicas for partition in topic.partitions)
+    ]
+    if throttled := hosted_topics if bytes_per_s else []:
         admin.nodes.decommission(node_id, validate_only=True)  # a decommission that is refused must leave no throttle
         admin.moves.throttle(throttled, bytes_per_s)
     admin.nodes.decommission(node_id)
@@ -43,14 +45,14 @@ def shrinking_topics(admin: Admin, state: State, node_id: int) -> list[str]:
     The controller accepts that only for the topics of tenants.
     """
     services = if_permitted(admin.nodes.services) or {}
-    gone = {node_id, *(node for node, one in services.items() if one.word == "decommissioned")}
+    gone = {node_id, *(node for node, service in services.items() if service.word == "decommissioned")}
     left = sum(node.id not in gone for node in state.summary.nodes)
     return [
         name
         for name, topic in sorted(state.topics.items())
         if any(
-            len(state.moves[place].to if place in state.moves else one.replicas) > left
-            for place, one in zip(topic.places(), topic.partitions, strict=True)
+            len(state.moves[topic_partition].to if topic_partition in state.moves else partition.replicas) > left
+            for topic_partition, partition in zip(topic.places(), topic.partitions, strict=True)
         )
     ]
 
@@ -76,7 +78,8 @@ def read_evacuation(admin: Admin, node_id: int) -> State:
     Raises AdminError if the node was returned to service before it was empty.
     """
     state = read_state(admin)
-    if (left := state.node(node_id).replicas) and admin.nodes.services().get(node_id, Service()).word != "decommissioned":
+    left = state.node(node_id).replicas
+    if left and admin.nodes.services().get(node_id, Service()).word != "decommissioned":
         raise AdminError(f"node {node_id} was returned to service; {counted(left, 'replica is', 'replicas are')} left")
     return state
 
@@ -89,14 +92,18 @@ def wait_until_empty(
     `read` calls `read_evacuation`, and `held` is the number of replicas at the start. Raises Stalled if no replica leaves for too
     long, unless `is_patient` is set.
     """
-    left, said = held, ""
+    left = held
+    last_hint = ""
     progress_at = copying_at = time.monotonic()
     with observer.progress(f"moving {counted(held, 'replica')}", held) as advance:
         while count := (state := read()).node(node_id).replicas:
-            now, reason = time.monotonic(), obstacle(state, node_id)
+            now = time.monotonic()
+            reason = obstacle(state, node_id)
             advance(left - count)
             if count != left:
-                left, progress_at, copying_at = count, now, now
+                left = count
+                progress_at = now
+                copying_at = now
             elif reason is None:
                 copying_at = now
             if not is_patient and (now - copying_at > BLOCKED_S or now - progress_at > SLOW_S):
@@ -104,16 +111,18 @@ def wait_until_empty(
                     f"node {node_id} still has {left} of {held} replicas: {reason or SLOW}. The controller continues when it "
                     f"can, and a throttle stays. `quorumlog nodes undrain {node_id}` ends the decommission"
                 )
-            if now - progress_at > HINT_AFTER_S and said != (reason or SLOW):
-                said = reason or SLOW
-                observer.notify(f"no replica has arrived for {now - progress_at:.0f} s; {said}")
+            if now - progress_at > HINT_AFTER_S and last_hint != (reason or SLOW):
+                last_hint = reason or SLOW
+                observer.notify(f"no replica has arrived for {now - progress_at:.0f} s; {last_hint}")
             time.sleep(CHECK_S)
 
 
 def obstacle(state: State, node_id: int) -> str | None:
     """Return the reason why no replica of the node is being copied, or None if one is."""
-    held = [one for one in state.summary.not_whole if node_id in one.replicas]  # a replica that is copied is not in sync
-    targets = [set(move.adding) for one in held if one.leader is not None and (move := state.moves.get(one.partition))]
+    degraded = [
+        entry for entry in state.summary.not_whole if node_id in entry.replicas
+    ]  # a replica that is copied is not in sync
+    targets = [set(move.adding) for entry in degraded if entry.leader is not None and (move := state.moves.get(entry.partition))]
     if any(adding <= state.up for adding in targets):
         return None
     if leaderless := without_leader(state, node_id):
@@ -125,11 +134,11 @@ def obstacle(state: State, node_id: int) -> str | None:
 
 def without_leader(state: State, node_id: int) -> str | None:
     """Return a sentence about the node's partitions that have no leader and so cannot be copied, or None."""
-    places = [one.partition for one in state.summary.not_whole if node_id in one.replicas and one.leader is None]
-    if not places:
+    partitions = [entry.partition for entry in state.summary.not_whole if node_id in entry.replicas and entry.leader is None]
+    if not partitions:
         return None
     return (
-        f"partitions without a leader cannot be copied ({some_of(places)}); start a node that has their records, "
+        f"partitions without a leader cannot be copied ({some_of(partitions)}); start a node that has their records, "
         "or delete their topics"
     )
 

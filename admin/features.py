@@ -80,8 +80,10 @@ class Features:
         """Return the cluster's feature levels, and the levels that each node supports. All brokers in service must respond."""
         nodes = self._transport.persist(lambda: {node: self._of(node) for node in read_metadata(self._transport, ()).brokers})
         newest = max(nodes.values(), key=len, default={})
-        own = {node: found.get(FEATURE, Feature(1, 1, 1)) for node, found in nodes.items()}  # version 0.1 does not list it
-        return Levels(dict(sorted(newest.items())), {node: (one.least, one.most) for node, one in own.items()})
+        by_node = {
+            node: features.get(FEATURE, Feature(1, 1, 1)) for node, features in nodes.items()
+        }  # version 0.1 does not list it
+        return Levels(dict(sorted(newest.items())), {node: (feature.least, feature.most) for node, feature in by_node.items()})
 
     def is_quorumlog(self) -> bool:
         """Return whether the cluster runs quorumlog, in a version after 0.1. This needs no permission."""
@@ -92,8 +94,8 @@ class Features:
 
         This needs no permission.
         """
-        found = self._transport.persist(lambda: self._of(None))
-        return found[FEATURE].level if FEATURE in found else 0
+        features = self._transport.persist(lambda: self._of(None))
+        return features[FEATURE].level if FEATURE in features else 0
 
     def has_event_scopes(self) -> bool:
         """Return whether all nodes keep the event ids of different scopes apart."""
@@ -117,8 +119,9 @@ class Features:
 
         The client checks this, because the controller does not know the positions of groups.
         """
-        shares, groups = Shares(self._transport), [one.id for one in Groups(self._transport).all().values() if one.type == SHARE]
-        if behind := [group for group in groups if any(one.backlogs for one in shares.deliveries(group))]:
+        shares = Shares(self._transport)
+        groups = [listing.id for listing in Groups(self._transport).all().values() if listing.type == SHARE]
+        if behind := [group for group in groups if any(deliveries.backlogs for deliveries in shares.deliveries(group))]:
             reason = f"a key has a long backlog in the share groups {some_of(behind)}"
             raise Refused(ErrorCode.invalid_update_version, f"{reason}; let them catch up, or they would repeat finished records")
 
@@ -126,7 +129,8 @@ class Features:
         """Request the features that a node supports, with their levels in the cluster."""
         body = {"client_software_name": "quorumlog-admin", "client_software_version": "1"}
         response = checked(self._transport.send(ApiKey.API_VERSIONS, body, node=node, versions=range(3, 100)))
-        levels = {one.name: one.max_version_level for one in response.finalized_features}
+        levels = {feature.name: feature.max_version_level for feature in response.finalized_features}
         return {
-            one.name: Feature(levels.get(one.name, 0), one.min_version, one.max_version) for one in response.supported_features
+            feature.name: Feature(levels.get(feature.name, 0), feature.min_version, feature.max_version)
+            for feature in response.supported_features
         }

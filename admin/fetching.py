@@ -19,7 +19,8 @@ def record_at(admin: Admin, place: TopicPartition, offset: int) -> Record | None
     """Return the record at a committed offset, or None if that offset has no record. Raises AdminError."""
 
     def attempt() -> Record | None:
-        if not (batch := fetch(admin, place, offset, bytes_max=1)):  # the first batch is always complete
+        batch = fetch(admin, place, offset, bytes_max=1)
+        if not batch:  # the first batch is always complete
             raise Unavailable(f"{place} does not return offset {offset} yet")
         return next(records_at(batch, read_header(batch), [offset], decompressed_bytes_max=BATCH_BYTES_MAX), None)
 
@@ -40,5 +41,5 @@ def fetch_from(admin: Admin, leader: Node, place: TopicPartition, offset: int, b
     body = {"replica_id": -1, "max_bytes": bytes_max, "topics": [{"topic": place.topic, "partitions": [wanted]}]}
     body |= {"min_bytes": 0, "max_wait_ms": 0}  # so that a node returns no placeholder for batches without records
     response = checked(admin.transport.send(ApiKey.FETCH, body, node=leader, versions=VERSIONS))
-    found = [checked(one, f"{place} at {admin.servers}") for topic in response.responses for one in topic.partitions]
-    return b"".join(one.records or b"" for one in found)
+    results = [checked(result, f"{place} at {admin.servers}") for topic in response.responses for result in topic.partitions]
+    return b"".join(result.records or b"" for result in results)

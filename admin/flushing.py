@@ -43,13 +43,15 @@ def flush(step: Step, observer: Observer, timeout_s: float) -> Flushed:
 
 def _round(step: Step, observer: Observer, deadline: float) -> list[FlushState]:
     """Start one flush, poll until no upload is missing, and return the final state of each node."""
-    flush_id, notice_at = uuid4().hex, time.monotonic() + NOTICE_S
+    flush_id = uuid4().hex
+    notice_at = time.monotonic() + NOTICE_S
     while True:
         responses = step(flush_id)
         states = {node: state for node, state in responses.items() if state is not None}
         if responses and not states:
             raise AdminError("the nodes have no remote_storage_url, or their version cannot flush")
-        if not (lacks := _lacks(states)):
+        lacks = _missing_uploads(states)
+        if not lacks:
             return list(states.values())
         if time.monotonic() >= deadline:
             raise Stalled(f"the bucket is not complete: {some_of(lacks, separator='; ')}")
@@ -59,7 +61,7 @@ def _round(step: Step, observer: Observer, deadline: float) -> list[FlushState]:
         time.sleep(CHECK_S)
 
 
-def _lacks(states: Mapping[int, FlushState]) -> list[str]:
+def _missing_uploads(states: Mapping[int, FlushState]) -> list[str]:
     """Return a sentence for each node that has failed, and for each upload that is still missing."""
     if not states:
         return ["no node responds"]

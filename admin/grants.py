@@ -9,8 +9,8 @@ from .diagnosis.access import word_of
 
 Resource = tuple[ResourceType, str]
 
-TYPES = {word_of(one): one for one in ResourceType if one is not ResourceType.ANY}
-WORDS = {word_of(one): one for one in Operation if one is not Operation.ANY}
+TYPES = {word_of(kind): kind for kind in ResourceType if kind is not ResourceType.ANY}
+WORDS = {word_of(operation): operation for operation in Operation if operation is not Operation.ANY}
 ROLES: Mapping[str, Mapping[ResourceType, Operation]] = {  # READ and WRITE include DESCRIBE
     "producer": {ResourceType.TOPIC: Operation.WRITE, ResourceType.TRANSACTIONAL_ID: Operation.WRITE},
     "consumer": {ResourceType.TOPIC: Operation.READ, ResourceType.GROUP: Operation.READ},
@@ -47,8 +47,8 @@ def without_meaning(operation: Operation, kind: ResourceType) -> str | None:
     """Return a message if no request performs this operation on this type of resource, and otherwise None."""
     if operation is Operation.ALL or operation in OPERATIONS[kind]:
         return None
-    words = ", ".join(sorted(word_of(one) for one in OPERATIONS[kind]))
-    return f"{word_of(operation)} has no meaning for a {word_of(kind)}: {words}, or all"
+    allowed = ", ".join(sorted(word_of(valid) for valid in OPERATIONS[kind]))
+    return f"{word_of(operation)} has no meaning for a {word_of(kind)}: {allowed}, or all"
 
 
 def without_effect(acls: Iterable[Acl], policy: AccessPolicy | None) -> list[str]:

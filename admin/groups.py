@@ -65,7 +65,7 @@ class Group:
     @property
     def owners(self) -> dict[TopicPartition, str]:
         """The id of the member that owns each assigned partition. In a share group, it is one of the partition's members."""
-        return {place: member.id for member in self.members for place in member.assigned}
+        return {partition: member.id for member in self.members for partition in member.assigned}
 
 
 class Commit(NamedTuple):
@@ -89,12 +89,14 @@ class Groups:
 
         def attempt() -> list[Struct]:
             nodes = read_metadata(self._transport, ()).brokers  # anew: one that has failed is not in service for long
-            return [one for node in nodes for one in checked(self._transport.send(ApiKey.LIST_GROUPS, {}, node=node)).groups]
+            return [entry for node in nodes for entry in checked(self._transport.send(ApiKey.LIST_GROUPS, {}, node=node)).groups]
 
         return {
-            one.group_id: Listing(one.group_id, _word(getattr(one, "group_type", "")), _word(getattr(one, "group_state", "")))
-            for one in sorted(self._transport.persist(attempt), key=lambda one: one.group_id)
-            if one.protocol_type in (*CONSUMERS, SHARE)
+            entry.group_id: Listing(
+                entry.group_id, _normalize(getattr(entry, "group_type", "")), _normalize(getattr(entry, "group_state", ""))
+            )
+            for entry in sorted(self._transport.persist(attempt), key=lambda entry: entry.group_id)
+            if entry.protocol_type in (*CONSUMERS, SHARE)
         }
 
     def find(self, group: str) -> Group | None:
@@ -103,9 +105,10 @@ class Groups:
 
     def describe(self, group: str) -> Group:
         """Return the description of a group. Raises NotFound, with a similar name if there is one."""
-        if (found := self.find(group)) is None:
+        description = self.find(group)
+        if description is None:
             raise self.not_found(group)
-        return found
+        return description
 
     def not_found(self, group: str) -> NotFound:
         """Build the error for a group that does not exist."""
@@ -115,35 +118,37 @@ class Groups:
         """Return the description of each group, or None for one that does not exist. Requests are batched by coordinator."""
 
         def send(node: Node, ids: list[str]) -> dict[str, Group | AdminError | None]:
-            found: dict[str, Group | AdminError | None] = {}
+            outcomes: dict[str, Group | AdminError | None] = {}
             if self._transport.version_of(ApiKey.CONSUMER_GROUP_DESCRIBE, node=node) is not None:
-                for one in self._transport.send(ApiKey.CONSUMER_GROUP_DESCRIBE, {"group_ids": ids}, node=node).groups:
-                    if one.error_code not in NOT_OF_NEW_PROTOCOL:
-                        found[one.group_id] = _error(one) or _consumer_group(one, node)
-            if rest := [group for group in ids if group not in found]:
+                for entry in self._transport.send(ApiKey.CONSUMER_GROUP_DESCRIBE, {"group_ids": ids}, node=node).groups:
+                    if entry.error_code not in NOT_OF_NEW_PROTOCOL:
+                        outcomes[entry.group_id] = _error(entry) or _consumer_group(entry, node)
+            if rest := [group for group in ids if group not in outcomes]:
                 body = {"groups": rest, "include_authorized_operations": False}
-                for one in self._transport.send(ApiKey.DESCRIBE_GROUPS, body, node=node).groups:
-                    is_gone = one.error_code == ErrorCode.group_id_not_found or (not one.error_code and one.group_state == "Dead")
-                    found[one.group_id] = None if is_gone else _error(one) or _classic_group(one, node)
-            rest = [group for group in ids if found.get(group) is None]
+                for entry in self._transport.send(ApiKey.DESCRIBE_GROUPS, body, node=node).groups:
+                    is_gone = entry.error_code == ErrorCode.group_id_not_found or (
+                        not entry.error_code and entry.group_state == "Dead"
+                    )
+                    outcomes[entry.group_id] = None if is_gone else _error(entry) or _classic_group(entry, node)
+            rest = [group for group in ids if outcomes.get(group) is None]
             if rest and self._transport.version_of(ApiKey.SHARE_GROUP_DESCRIBE, node=node) is not None:
-                for one in self._transport.send(ApiKey.SHARE_GROUP_DESCRIBE, {"group_ids": rest}, node=node).groups:
-                    if one.error_code not in NOT_OF_NEW_PROTOCOL:
-                        found[one.group_id] = _error(one) or _consumer_group(one, node, SHARE)
-            return found
+                for entry in self._transport.send(ApiKey.SHARE_GROUP_DESCRIBE, {"group_ids": rest}, node=node).groups:
+                    if entry.error_code not in NOT_OF_NEW_PROTOCOL:
+                        outcomes[entry.group_id] = _error(entry) or _consumer_group(entry, node, SHARE)
+            return outcomes
 
         return self._transport.scatter(groups, send, self._transport.coordinators)
 
     def require_idle(self, group: str) -> bool:
         """Check that a group has no members, and return whether it exists. Raises AdminError if it has members."""
-        found = self.find(group)
-        if found is not None and found.members:
-            raise AdminError(f"group {group!r} is in use ({counted(len(found.members), 'member')}); stop them first")
-        return found is not None
+        description = self.find(group)
+        if description is not None and description.members:
+            raise AdminError(f"group {group!r} is in use ({counted(len(description.members), 'member')}); stop them first")
+        return description is not None
 
     def offsets(self, group: str) -> dict[TopicPartition, int]:
         """Return a group's committed offset for each partition. The result is empty if there is no such group."""
-        return {place: commit.offset for place, commit in self.commits([group])[group].items()}
+        return {partition: commit.offset for partition, commit in self.commits([group])[group].items()}
 
     def commits(self, groups: Iterable[str]) -> dict[str, dict[TopicPartition, Commit]]:
         """Return the committed offsets of each group, with their metadata, in the topics that the user may describe."""
@@ -157,30 +162,37 @@ class Groups:
             wanted = {group: {"group_id": group, "topics": None} for group in ids}
             if (self._transport.version_of(ApiKey.OFFSET_FETCH, node=node) or 0) < 8:
                 return {group: _commits(fetch(body), group) for group, body in wanted.items()}
-            return {one.group_id: _commits(one, one.group_id) for one in fetch({"groups": list(wanted.values())}).groups}
+            return {
+                result.group_id: _commits(result, result.group_id) for result in fetch({"groups": list(wanted.values())}).groups
+            }
 
         return self._transport.scatter(groups, send, self._transport.coordinators)
 
     def commit(self, group: str, offsets: Mapping[TopicPartition, int | Commit]) -> None:
         """Set offsets of a group that has no members. A group that does not exist is created."""
-        commits = {TopicPartition(*place): one if isinstance(one, Commit) else Commit(one) for place, one in offsets.items()}
+        commits = {
+            TopicPartition(*partition): offset if isinstance(offset, Commit) else Commit(offset)
+            for partition, offset in offsets.items()
+        }
 
-        def entry(place: TopicPartition) -> dict[str, object]:
-            return {"committed_offset": commits[place].offset, "committed_metadata": commits[place].metadata}
+        def entry(partition: TopicPartition) -> dict[str, object]:
+            return {"committed_offset": commits[partition].offset, "committed_metadata": commits[partition].metadata}
 
-        def send(node: Node, places: list[TopicPartition]) -> dict[TopicPartition, Refused | None]:
-            topics = with_fields(places, entry)
+        def send(node: Node, partitions: list[TopicPartition]) -> dict[TopicPartition, Refused | None]:
+            topics = with_fields(partitions, entry)
             body = {"group_id": group, "generation_id_or_member_epoch": NO_GENERATION, "member_id": "", "topics": topics}
             return _errors(self._transport.send(ApiKey.OFFSET_COMMIT, body, node=node, versions=WITH_NAMES))
 
-        self._transport.scatter(commits, send, lambda places: dict.fromkeys(places, self._transport.coordinators([group])[group]))
+        self._transport.scatter(
+            commits, send, lambda partitions: dict.fromkeys(partitions, self._transport.coordinators([group])[group])
+        )
 
     def delete(self, group: str) -> None:
         """Delete a group that has no members, and its offsets."""
 
         def send(node: Node, ids: list[str]) -> dict[str, Refused | None]:
             results = self._transport.send(ApiKey.DELETE_GROUPS, {"groups_names": ids}, node=node).results
-            return {one.group_id: _error(one) for one in results}
+            return {result.group_id: _error(result) for result in results}
 
         error = partly(lambda: self._transport.scatter([group], send, self._transport.coordinators))[1].get(group)
         if error is not None and error.code is ErrorCode.non_empty_group:
@@ -199,7 +211,7 @@ class Groups:
         check_all(_errors(self._transport.at_coordinator(group, attempt)))
 
 
-def _word(text: str) -> str:
+def _normalize(text: str) -> str:
     """Normalize the state or type of a group to the spelling of `Listing`."""
     return STATES.get(text, text.lower()) or "unknown"
 
@@ -209,7 +221,7 @@ def _error(result: Struct) -> Refused | None:
 
 
 def _errors(response: Struct) -> dict[TopicPartition, Refused | None]:
-    return {place: error_in(one, str(place)) for place, one in by_place(response.topics).items()}
+    return {partition: error_in(result, str(partition)) for partition, result in by_place(response.topics).items()}
 
 
 def _commits(result: Struct, group: str) -> dict[TopicPartition, Commit] | AdminError:
@@ -218,27 +230,31 @@ def _commits(result: Struct, group: str) -> dict[TopicPartition, Commit] | Admin
         return {}
     if error := error_in(result, f"group {group!r}") or next(filter(None, _errors(result).values()), None):
         return error
-    found = by_place(result.topics).items()
-    return {place: Commit(one.committed_offset, one.metadata or "") for place, one in found if one.committed_offset >= 0}
+    results = by_place(result.topics).items()
+    return {
+        partition: Commit(result.committed_offset, result.metadata or "")
+        for partition, result in results
+        if result.committed_offset >= 0
+    }
 
 
 def _consumer_group(group: Struct, coordinator: Node, kind: str = "consumer") -> Group:
-    def member(one: Struct) -> Member:
-        topics = one.assignment.topic_partitions
+    def member(entry: Struct) -> Member:
+        topics = entry.assignment.topic_partitions
         assigned = sorted(TopicPartition(topic.topic_name, number) for topic in topics for number in topic.partitions)
-        return Member(one.member_id, getattr(one, "instance_id", None), one.client_id, one.client_host, tuple(assigned))
+        return Member(entry.member_id, getattr(entry, "instance_id", None), entry.client_id, entry.client_host, tuple(assigned))
 
-    members = tuple(sorted(map(member, group.members), key=lambda one: one.id))
-    return Group(group.group_id, kind, _word(group.group_state), group.assignor_name, coordinator, members)
+    members = tuple(sorted(map(member, group.members), key=lambda described: described.id))
+    return Group(group.group_id, kind, _normalize(group.group_state), group.assignor_name, coordinator, members)
 
 
 def _classic_group(group: Struct, coordinator: Node) -> Group:
-    def member(one: Struct) -> Member:
-        assigned = assigned_in(bytes(one.member_assignment)) if group.protocol_type in CONSUMERS else ()
-        return Member(one.member_id, getattr(one, "group_instance_id", None), one.client_id, one.client_host, assigned)
+    def member(entry: Struct) -> Member:
+        assigned = assigned_in(bytes(entry.member_assignment)) if group.protocol_type in CONSUMERS else ()
+        return Member(entry.member_id, getattr(entry, "group_instance_id", None), entry.client_id, entry.client_host, assigned)
 
-    members = tuple(sorted(map(member, group.members), key=lambda one: one.id))
-    return Group(group.group_id, "classic", _word(group.group_state), group.protocol_data, coordinator, members)
+    members = tuple(sorted(map(member, group.members), key=lambda described: described.id))
+    return Group(group.group_id, "classic", _normalize(group.group_state), group.protocol_data, coordinator, members)
 
 
 def assigned_in(data: bytes) -> tuple[TopicPartition, ...]:
@@ -246,14 +262,14 @@ def assigned_in(data: bytes) -> tuple[TopicPartition, ...]:
 
     version int16, topics int32, for each: length int16, name, partitions int32, for each: number int32
     """
-    found: list[TopicPartition] = []
+    assigned: list[TopicPartition] = []
     try:
         start = 6
         for _ in range(struct.unpack_from(">i", data, 2)[0]):
             name, count = struct.unpack_from(f">{struct.unpack_from('>H', data, start)[0]}sI", data, start + 2)
             start += 6 + len(name)
-            found += [TopicPartition(name.decode(), number) for number in struct.unpack_from(f">{count}i", data, start)]
+            assigned += [TopicPartition(name.decode(), number) for number in struct.unpack_from(f">{count}i", data, start)]
             start += 4 * count
     except (struct.error, UnicodeDecodeError):
         return ()
-    return tuple(sorted(found))
+    return tuple(sorted(assigned))

@@ -17,7 +17,7 @@ def plain(value: object) -> Any:
     if isinstance(value, TopicPartition | UUID):
         return str(value)
     if is_dataclass(value):
-        return {one.name: plain(getattr(value, one.name)) for one in fields(value)}
+        return {field.name: plain(getattr(value, field.name)) for field in fields(value)}
     if isinstance(value, Mapping):
         return {str(key): plain(item) for key, item in value.items()}
     return [plain(item) for item in value] if isinstance(value, list | tuple) else value
@@ -26,6 +26,6 @@ def plain(value: object) -> Any:
 def typed(kind: type[Result], found: Mapping[str, Any]) -> Result:
     """Build a dataclass from a JSON object that a node has sent. Fields that a newer node has added are ignored."""
     try:
-        return kind(**{one.name: found[one.name] for one in fields(kind) if one.name in found})  # type: ignore[arg-type]
+        return kind(**{field.name: found[field.name] for field in fields(kind) if field.name in found})  # type: ignore[arg-type]
     except TypeError as error:
         raise Unsupported(f"the node describes its state in a form that this version cannot read: {error}") from None

@@ -39,7 +39,11 @@ def left_behind(admin: Admin, method: CopyMethod, topics: Collection[str]) -> It
 
     Raises AdminError.
     """
-    return (one.message for state_kind in state_kinds(method, Outcome.LEFT) for one in find(admin, method, state_kind, topics))
+    return (
+        omission.message
+        for state_kind in state_kinds(method, Outcome.LEFT)
+        for omission in find(admin, method, state_kind, topics)
+    )
 
 
 def find(admin: Admin, method: CopyMethod, state_kind: StateKind, topics: Collection[str]) -> list[Omission]:
@@ -58,7 +62,7 @@ def omitted(method: CopyMethod, state_kind: StateKind, names: Collection[str], m
 
 def _waiting(admin: Admin, topics: Collection[str]) -> list[str]:
     """Describe how many delayed records wait in each topic. Records can wait although delays are switched off."""
-    counts = {topic: sum(one.waiting for one in if_offered(partial(admin.delays.counts, topic)) or ()) for topic in topics}
+    counts = {topic: sum(count.waiting for count in if_offered(partial(admin.delays.counts, topic)) or ()) for topic in topics}
     return [f"{count} in {topic}" for topic, count in counts.items() if count]
 
 
@@ -66,26 +70,37 @@ def _with_storage_settings(admin: Admin, topics: Collection[str]) -> list[str]:
     """Name the storage settings that are set on these topics themselves."""
     chosen = (name for name in topics if name != SCHEMAS_TOPIC)  # a registry has set those
     described = admin.configs.describe_all([*map(Resource.topic, chosen)], STORAGE_SETTINGS.stored_in).items()
-    return [f"{one.name} of {topic.name}" for topic, settings in described for one in settings.values() if one.source == "topic"]
+    return [
+        f"{setting.name} of {topic.name}"
+        for topic, settings in described
+        for setting in settings.values()
+        if setting.source == "topic"
+    ]
 
 
 def _tiered(admin: Admin, topics: Collection[str]) -> list[str]:
     """Return those of the topics that use tiered storage."""
     described = admin.configs.describe_all([*map(Resource.topic, topics)], [REMOTE_ENABLE]).items()
-    return [topic.name for topic, settings in described if any(one.value == "true" for one in settings.values())]
+    return [topic.name for topic, settings in described if any(setting.value == "true" for setting in settings.values())]
 
 
 def _with_authorization(admin: Admin, topics: Collection[str]) -> list[str]:
     """Return the names of the subscriptions to these topics that need an Authorization header."""
-    return [one.name for one in visible_subscriptions(admin) if one.topic in topics and one.needs_authorization]
+    return [
+        subscription.name
+        for subscription in visible_subscriptions(admin)
+        if subscription.topic in topics and subscription.needs_authorization
+    ]
 
 
 FINDERS: Mapping[StateKind, Finder] = {
     STORAGE_SETTINGS: _with_storage_settings,
     TIERING: _tiered,
     USERS: lambda admin, _: admin.users.all(),
-    MIRROR_STATE: lambda admin, _: [one.name for one in admin.configs.resources(Kind.MIRROR)],
-    SUBSCRIPTION_SECRETS: lambda admin, topics: [one.name for one in visible_subscriptions(admin) if one.topic in topics],
+    MIRROR_STATE: lambda admin, _: [resource.name for resource in admin.configs.resources(Kind.MIRROR)],
+    SUBSCRIPTION_SECRETS: lambda admin, topics: [
+        subscription.name for subscription in visible_subscriptions(admin) if subscription.topic in topics
+    ],
     SUBSCRIPTION_HEADERS: _with_authorization,
     WAITING_RECORDS: _waiting,
 }

@@ -65,11 +65,13 @@ class Logs:
     """
 
     def __init__(self, transport: Transport, topics: Topics, configs: Configs) -> None:
-        self._transport, self._topics, self._configs = transport, topics, configs
+        self._transport = transport
+        self._topics = topics
+        self._configs = configs
 
     def directories(self, places: Iterable[TopicPartition] | None = None, nodes: Iterable[int] | None = None) -> list[Directory]:
         """Return the data directories of these nodes or of all, with the logs of these partitions or of all."""
-        named = None if places is None else [{"topic": name, "partitions": ones} for name, ones in by_topic(places).items()]
+        named = None if places is None else [{"topic": name, "partitions": numbers} for name, numbers in by_topic(places).items()]
 
         def attempt(node: int) -> Struct:
             response = checked(self._transport.send(ApiKey.DESCRIBE_LOG_DIRS, {"topics": named}, node=node), "log directories")
@@ -77,25 +79,26 @@ class Logs:
                 raise Refused(ErrorCode.cluster_authorization_failed, subject="log directories")  # these versions have no code
             return response
 
-        found = self._transport.try_each(self._topics.metadata(()).brokers if nodes is None else nodes, attempt)
-        return [_directory(node, one) for node, response in found.items() for one in response.results]
+        responses = self._transport.try_each(self._topics.metadata(()).brokers if nodes is None else nodes, attempt)
+        return [_directory(node, result) for node, response in responses.items() for result in response.results]
 
     def sizes(self, places: Iterable[TopicPartition]) -> dict[TopicPartition, dict[int, int]]:
         """Return the size in bytes of each partition, by node.
 
         If a log has an unfinished copy on another disk, the larger of the two counts.
         """
-        found: dict[TopicPartition, dict[int, int]] = {place: {} for place in places}
-        for directory in self.directories(found):
-            for place in directory.logs.keys() & found.keys():
-                found[place][directory.node] = max(directory.logs[place].size, found[place].get(directory.node, 0))
-        return found
+        sizes: dict[TopicPartition, dict[int, int]] = {partition: {} for partition in places}
+        for directory in self.directories(sizes):
+            for partition in directory.logs.keys() & sizes.keys():
+                sizes[partition][directory.node] = max(directory.logs[partition].size, sizes[partition].get(directory.node, 0))
+        return sizes
 
     def flush(self, observer: Observer = SILENT, timeout_s: float = STALLED_S) -> Flushed:
         """Upload the metadata, the offsets, and all that tiered and compacted topics have committed, and wait for it."""
 
         def step(flush_id: str) -> dict[int, FlushState | None]:
-            nodes, name = self._topics.metadata(()).brokers, f"{FLUSH.name}.{flush_id}"
+            nodes = self._topics.metadata(()).brokers
+            name = f"{FLUSH.name}.{flush_id}"
             return self._transport.try_each(nodes, lambda node: self._configs.state(Resource.broker(node), name, node=node))
 
         return flush(step, observer, timeout_s)
@@ -123,10 +126,10 @@ class Logs:
         Raises Stalled if no compaction pass ends for `stalled_s`.
         """
 
-        def left(one: Compaction) -> int:
-            return int(one.request_met < request)
+        def left(state: Compaction) -> int:
+            return int(state.request_met < request)
 
-        states = self._wait(topic, lambda: self.compactions(topic), left, lambda one: one.last_run_ms, observer, stalled_s)
+        states = self._wait(topic, lambda: self.compactions(topic), left, lambda state: state.last_run_ms, observer, stalled_s)
         self._notify_missing(topic, states, observer)
         return states
 
@@ -146,15 +149,15 @@ class Logs:
         Raises Stalled if nothing is read for `stalled_s`.
         """
 
-        def left(one: Verification) -> int:
-            if one.request < request:
-                return one.size + 1
-            return one.left_bytes + 1 if one.is_requested and not one.is_irreplaceable else 0
+        def left(state: Verification) -> int:
+            if state.request < request:
+                return state.size + 1
+            return state.left_bytes + 1 if state.is_requested and not state.is_irreplaceable else 0
 
         def read() -> list[Verification]:
             return self._states(topic, VERIFICATIONS, Verification)
 
-        states = self._wait(topic, read, left, lambda one: one.left_bytes, observer, stalled_s)
+        states = self._wait(topic, read, left, lambda state: state.left_bytes, observer, stalled_s)
         self._notify_missing(topic, states, observer)
         return states
 
@@ -166,13 +169,13 @@ class Logs:
         The list is empty if the topic is not in a bucket. Raises Stalled if nothing is read for `stalled_s`.
         """
 
-        def left(one: BucketCheck) -> int:
-            return one.left_bytes + 1 if one.request < request or one.is_requested else 0
+        def left(state: BucketCheck) -> int:
+            return state.left_bytes + 1 if state.request < request or state.is_requested else 0
 
         def read() -> list[BucketCheck]:
             return self._states(topic, BUCKET_CHECKS, BucketCheck)
 
-        return read() and self._wait(topic, read, left, lambda one: one.left_bytes, observer, stalled_s)
+        return read() and self._wait(topic, read, left, lambda state: state.left_bytes, observer, stalled_s)
 
     def _request(self, topic: str, work: str) -> int:
         """Request a compaction or a verification through a setting of the topic, and return the request's number.
@@ -186,12 +189,12 @@ class Logs:
 
     def _states(self, topic: str, report: Report[list[State]], kind: type[State]) -> list[State]:
         """Collect a report about the topic's replicas from all nodes that respond, sorted by partition and node."""
-        found = self._transport.try_each(
+        reports = self._transport.try_each(
             self._topics.metadata(()).brokers,
             lambda node: self._configs.state(Resource.topic(topic), report.name, node=node),
         )
-        states = [typed(kind, one | {"node": node}) for node, ones in found.items() for one in ones or ()]
-        return sorted(states, key=lambda one: (one.partition, one.node))
+        states = [typed(kind, entry | {"node": node}) for node, entries in reports.items() for entry in entries or ()]
+        return sorted(states, key=lambda state: (state.partition, state.node))
 
     def _wait(
         self,
@@ -206,13 +209,14 @@ class Logs:
 
         `left` returns the work that a replica still has. `progress` returns a value that changes while it works.
         """
-        standstill, silence = Standstill(stalled_s), Standstill(stalled_s and min(stalled_s, BLOCKED_S))
+        standstill = Standstill(stalled_s)
+        silence = Standstill(stalled_s and min(stalled_s, BLOCKED_S))
         rest = sum(map(left, states := read()))
         with observer.progress(topic, rest) as advance:
-            while (busy := [one for one in states if left(one)]) or not states:
+            while (busy := [state for state in states if left(state)]) or not states:
                 if silence.is_over(bool(states)) and not states:
                     raise Stalled(f"no replica of {topic} responds. Each one does the work when its node returns")
-                if standstill.is_over([(one.partition, one.node, progress(one)) for one in busy]) and busy:
+                if standstill.is_over([(state.partition, state.node, progress(state)) for state in busy]) and busy:
                     raise Stalled(
                         f"{counted(len(busy), 'replica has', 'replicas have')} not progressed for {stalled_s:g} s, "
                         f"such as {topic}-{busy[0].partition} on "
@@ -230,12 +234,12 @@ class Logs:
 
     def without_state(self, topic: str, states: Sequence[State]) -> list[int]:
         """Return the nodes that have replicas of the topic, but are missing in `states`."""
-        nodes = {node for one in self._topics.describe(topic).partitions for node in one.replicas}
-        return sorted(nodes - {one.node for one in states})
+        nodes = {node for partition in self._topics.describe(topic).partitions for node in partition.replicas}
+        return sorted(nodes - {state.node for state in states})
 
 
-def _directory(node: int, found: Struct) -> Directory:
-    total, free = (size if size >= 0 else None for size in (found.total_bytes, found.usable_bytes))
-    logs = {place: Log(one.partition_size, one.offset_lag) for place, one in by_place(found.topics).items()}
-    error = error_in(found, found.log_dir)
-    return Directory(node, found.log_dir, total, free, logs, str(error) if error else None)
+def _directory(node: int, result: Struct) -> Directory:
+    total, free = (size if size >= 0 else None for size in (result.total_bytes, result.usable_bytes))
+    logs = {partition: Log(entry.partition_size, entry.offset_lag) for partition, entry in by_place(result.topics).items()}
+    error = error_in(result, result.log_dir)
+    return Directory(node, result.log_dir, total, free, logs, str(error) if error else None)

@@ -57,22 +57,26 @@ class Topic:
     @property
     def replication_factor(self) -> int:
         """The largest number of replicas of a partition."""
-        return max((len(one.replicas) for one in self.partitions), default=0)
+        return max((len(partition.replicas) for partition in self.partitions), default=0)
 
     def places(self, numbers: Iterable[int] = ()) -> list[TopicPartition]:
         """Return the partitions with these numbers, or all, as sorted `TopicPartition`s.
 
         Raises NotFound for one that does not exist.
         """
-        known = range(len(self.partitions))
-        chosen = sorted(set(numbers)) or known
-        if missing := [number for number in chosen if number not in known]:
-            raise NotFound(f"topic {self.name!r} has partitions 0 to {len(known) - 1}, not {missing[0]}")
+        existing = range(len(self.partitions))
+        chosen = sorted(set(numbers)) or existing
+        if missing := [number for number in chosen if number not in existing]:
+            raise NotFound(f"topic {self.name!r} has partitions 0 to {len(existing) - 1}, not {missing[0]}")
         return [TopicPartition(self.name, number) for number in chosen]
 
     def leaders(self) -> dict[TopicPartition, int]:
         """Return the leader of each partition that has one. A request about another partition would wait for an election."""
-        return {TopicPartition(self.name, one.number): one.leader for one in self.partitions if one.leader is not None}
+        return {
+            TopicPartition(self.name, partition.number): partition.leader
+            for partition in self.partitions
+            if partition.leader is not None
+        }
 
 
 @dataclass(frozen=True, slots=True)
@@ -95,33 +99,36 @@ def read_metadata(transport: Transport, topics: Iterable[str] | None = None, *, 
     body = {"topics": named, "allow_auto_topic_creation": False}
     response = checked(transport.send(ApiKey.METADATA, body, node=node, versions=VERSIONS))
     transport.learn(response.brokers)
-    brokers = [Broker(one.node_id, join_address(one.host, one.port), one.rack) for one in response.brokers]
-    found = sorted(response.topics, key=lambda one: one.name or "")
+    brokers = [Broker(broker.node_id, join_address(broker.host, broker.port), broker.rack) for broker in response.brokers]
+    entries = sorted(response.topics, key=lambda entry: entry.name or "")
     return Metadata(
         response.cluster_id,
         {broker.id: broker for broker in sorted(brokers, key=lambda broker: broker.id)},
-        {one.name: topic_in(one) for one in found if not one.error_code},
-        {one.name: Refused(one.error_code, subject=f"topic {one.name!r}") for one in found if one.error_code},
+        {entry.name: topic_in(entry) for entry in entries if not entry.error_code},
+        {entry.name: Refused(entry.error_code, subject=f"topic {entry.name!r}") for entry in entries if entry.error_code},
         response.controller_id if response.controller_id >= 0 else None,
     )
 
 
 def leaders(transport: Transport, places: Sequence[TopicPartition]) -> dict[TopicPartition, Node | AdminError]:
     """Look up the leader of each partition, or the error why it has none. Usable as `locate` for `Transport.scatter`."""
-    metadata = read_metadata(transport, (place.topic for place in places))
+    metadata = read_metadata(transport, (partition.topic for partition in places))
 
-    def leader(place: TopicPartition) -> Node | AdminError:
-        topic, error = metadata.topics.get(place.topic), metadata.errors.get(place.topic)
+    def leader(topic_partition: TopicPartition) -> Node | AdminError:
+        topic = metadata.topics.get(topic_partition.topic)
+        error = metadata.errors.get(topic_partition.topic)
         if error is not None and error.code is not ErrorCode.unknown_topic_or_partition:
             return error
         if topic is None:
-            return NotFound(unknown("topic", place.topic, ()))
-        if not 0 <= place.partition < len(topic.partitions):
-            return NotFound(f"topic {topic.name!r} has partitions 0 to {len(topic.partitions) - 1}, not {place.partition}")
-        node = topic.partitions[place.partition].leader
-        return node if node in metadata.brokers else Refused(ErrorCode.leader_not_available, f"{place} has no leader")
+            return NotFound(unknown("topic", topic_partition.topic, ()))
+        if not 0 <= topic_partition.partition < len(topic.partitions):
+            return NotFound(
+                f"topic {topic.name!r} has partitions 0 to {len(topic.partitions) - 1}, not {topic_partition.partition}"
+            )
+        node = topic.partitions[topic_partition.partition].leader
+        return node if node in metadata.brokers else Refused(ErrorCode.leader_not_available, f"{topic_partition} has no leader")
 
-    return {place: leader(place) for place in places}
+    return {partition: leader(partition) for partition in places}
 
 
 def by_topic(places: Iterable[TopicPartition]) -> dict[str, list[int]]:
@@ -137,22 +144,22 @@ def with_fields(
 ) -> list[dict[str, object]]:
     """Build the list of topics of a request, in which each partition has the fields that `fields` returns for it."""
     return [
-        {"name": name, "partitions": [{"partition_index": one, **fields(TopicPartition(name, one))} for one in numbers]}
+        {"name": name, "partitions": [{"partition_index": number, **fields(TopicPartition(name, number))} for number in numbers]}
         for name, numbers in by_topic(places).items()
     ]
 
 
 def by_place(topics: Iterable[Struct]) -> dict[TopicPartition, Struct]:
     """Index the partition entries in the topics of a response by `TopicPartition`."""
-    return {TopicPartition(topic.name, one.partition_index): one for topic in topics for one in topic.partitions}
+    return {TopicPartition(topic.name, entry.partition_index): entry for topic in topics for entry in topic.partitions}
 
 
 def topic_in(topic: Struct) -> Topic:
     """Build a `Topic` from its entry in a response to Metadata or DescribeTopicPartitions."""
-    partitions = sorted(map(_partition, topic.partitions), key=lambda one: one.number)
+    partitions = sorted(map(_partition, topic.partitions), key=lambda partition: partition.number)
     return Topic(topic.name, topic.topic_id, tuple(partitions), topic.is_internal)
 
 
-def _partition(one: Struct) -> Partition:
-    leader = one.leader_id if one.leader_id >= 0 else None
-    return Partition(one.partition_index, leader, one.leader_epoch, one.replica_nodes, one.isr_nodes)
+def _partition(entry: Struct) -> Partition:
+    leader = entry.leader_id if entry.leader_id >= 0 else None
+    return Partition(entry.partition_index, leader, entry.leader_epoch, entry.replica_nodes, entry.isr_nodes)

@@ -56,26 +56,29 @@ class Moves:
     """
 
     def __init__(self, transport: Transport, topics: Topics, configs: Configs, logs: Logs) -> None:
-        self._transport, self._topics, self._configs, self._logs = transport, topics, configs, logs
+        self._transport = transport
+        self._topics = topics
+        self._configs = configs
+        self._logs = logs
 
     def all(self) -> dict[TopicPartition, Move]:
         """Return the moves in progress, by partition and in order."""
         body = {"timeout_ms": TIMEOUT_MS, "topics": None}
-        found = by_place(self._transport.request(ApiKey.LIST_PARTITION_REASSIGNMENTS, body).topics)
+        entries = by_place(self._transport.request(ApiKey.LIST_PARTITION_REASSIGNMENTS, body).topics)
         return {
-            place: Move(
-                to=[node for node in one.replicas if node not in one.removing_replicas],
-                adding=list(one.adding_replicas),
-                origin=[node for node in one.replicas if node not in one.adding_replicas],
+            partition: Move(
+                to=[node for node in entry.replicas if node not in entry.removing_replicas],
+                adding=list(entry.adding_replicas),
+                origin=[node for node in entry.replicas if node not in entry.adding_replicas],
             )
-            for place, one in sorted(found.items())
+            for partition, entry in sorted(entries.items())
         }
 
     def copies(self, places: Collection[TopicPartition] | None = None) -> dict[TopicPartition, Copy]:
         """Return the progress of the moves of these partitions, or of all."""
-        moves = {place: move for place, move in self.all().items() if places is None or place in places}
+        moves = {partition: move for partition, move in self.all().items() if places is None or partition in places}
         sizes = self._logs.sizes(moves) if moves else {}
-        return {place: copy_of(move, sizes[place]) for place, move in moves.items()}
+        return {partition: copy_of(move, sizes[partition]) for partition, move in moves.items()}
 
     def start(self, wanted: Assignment, *, bytes_per_s: int | None = None, validate_only: bool = False) -> None:
         """Begin to move partitions to nodes that are in service. A throttle applies until `lift_throttles`."""
@@ -85,13 +88,14 @@ class Moves:
         if validate_only:
             return
         if bytes_per_s is not None:
-            held = {place: one.replicas for place, one in self._partitions(wanted).items()}
-            self._configs.alter_all(throttle_of(held, wanted, bytes_per_s, metadata.brokers))
+            current = {partition: state.replicas for partition, state in self._partitions(wanted).items()}
+            self._configs.alter_all(throttle_of(current, wanted, bytes_per_s, metadata.brokers))
         self.reassign(wanted)
 
     def cancel(self, places: Collection[TopicPartition], *, validate_only: bool = False) -> list[TopicPartition]:
         """Cancel the moves of these partitions, and lift their throttles. Return the partitions that were moving."""
-        if (moving := [place for place in self.all() if place in places]) and not validate_only:
+        moving = [partition for partition in self.all() if partition in places]
+        if moving and not validate_only:
             self.reassign(dict.fromkeys(moving))
             self.lift_throttles(by_topic(moving), ended=moving)
         return moving
@@ -104,23 +108,24 @@ class Moves:
         The replicas can differ from `wanted` if another client has changed a move. Raises Stalled if nothing is copied for
         `stalled_s`.
         """
-        standstill, done = Standstill(stalled_s), 0
+        standstill = Standstill(stalled_s)
+        done = 0
         with observer.progress(f"moving {', '.join(by_topic(wanted))}", STEPS) as advance:
             while copies := self.copies(wanted):
-                if standstill.is_over({place: one.size for place, one in copies.items()}):
+                if standstill.is_over({partition: copy.size for partition, copy in copies.items()}):
                     topic, number = next(iter(copies))
                     raise Stalled(
                         f"nothing was copied for {stalled_s:g} s. The moves continue when they can, and a throttle stays. "
                         f"`quorumlog cluster explain {topic}-{number}` shows the cause"
                     )
-                share = 1 - sum(1 - one.share for one in copies.values()) / len(wanted)
+                share = 1 - sum(1 - copy.share for copy in copies.values()) / len(wanted)
                 advance(step := max(0, int(STEPS * share) - done))
                 done += step
                 time.sleep(CHECK_S)
         # The broker that responds may learn the result late.
         return poll(
             lambda: self._partitions(wanted),
-            lambda found: not astray(wanted, found),
+            lambda current: not astray(wanted, current),
             timeout_s=METADATA_LAG_S,
             pause_s=CHECK_S / 10,
         )
@@ -132,13 +137,13 @@ class Moves:
 
         With `unclean`, any live replica is elected for a partition without a leader: records can be lost.
         """
-        named = None if places is None else [{"topic": name, "partitions": ones} for name, ones in by_topic(places).items()]
+        named = None if places is None else [{"topic": name, "partitions": numbers} for name, numbers in by_topic(places).items()]
         body = {"election_type": int(unclean), "topic_partitions": named, "timeout_ms": TIMEOUT_MS}
         response = self._transport.request(ApiKey.ELECT_LEADERS, body, versions=range(int(unclean), 100))
         results = {
-            TopicPartition(topic.topic, one.partition_id): error_in(one)
+            TopicPartition(topic.topic, result.partition_id): error_in(result)
             for topic in response.replica_election_results
-            for one in topic.partition_result
+            for result in topic.partition_result
         }
         if refusals := [error for error in results.values() if error is not None and error.is_not_permitted]:
             raise refusals[0]
@@ -155,7 +160,7 @@ class Moves:
 
         The moves of `ended` are over, even if the broker that responds does not know it yet.
         """
-        moving = {place.topic for place in self.all() if place not in ended}
+        moving = {partition.topic for partition in self.all() if partition not in ended}
         lifted: dict[Resource, Changes] = {Resource.topic(name): dict.fromkeys(LISTS) for name in topics if name not in moving}
         if not moving:
             lifted |= {Resource.broker(node): dict.fromkeys(RATES) for node in self._topics.metadata(()).brokers}
@@ -164,11 +169,11 @@ class Moves:
     def reassign(self, wanted: Mapping[TopicPartition, Sequence[int] | None]) -> None:
         """Begin moves, also to nodes that are out of service. None cancels a move. No throttle changes."""
 
-        def send(_: Node, some: list[TopicPartition]) -> dict[TopicPartition, AdminError | None]:
-            topics = with_fields(some, lambda place: {"replicas": wanted[place]})
+        def send(_: Node, pending: list[TopicPartition]) -> dict[TopicPartition, AdminError | None]:
+            topics = with_fields(pending, lambda partition: {"replicas": wanted[partition]})
             body = {"timeout_ms": TIMEOUT_MS, "allow_replication_factor_change": True, "topics": topics}
             response = checked(self._transport.send(ApiKey.ALTER_PARTITION_REASSIGNMENTS, body))
-            return {place: error_in(one, str(place)) for place, one in by_place(response.responses).items()}
+            return {partition: error_in(result, str(partition)) for partition, result in by_place(response.responses).items()}
 
         self._transport.scatter(wanted, send)
 
@@ -177,25 +182,33 @@ class Moves:
         try:
             self._configs.alter_all(changes)
         except PartialFailure as failure:
-            errors = {one: why for one, why in failure.errors.items() if why.code is not ErrorCode.unknown_topic_or_partition}
+            errors = {
+                resource: error
+                for resource, error in failure.errors.items()
+                if error.code is not ErrorCode.unknown_topic_or_partition
+            }
             if errors:
                 raise PartialFailure(failure.results, errors) from None
 
-    def _partitions(self, places: Iterable[TopicPartition]) -> dict[TopicPartition, Partition]:
+    def _partitions(self, partitions: Iterable[TopicPartition]) -> dict[TopicPartition, Partition]:
         """Read the current metadata of these partitions."""
-        topics = [(self._topics.describe(name), numbers) for name, numbers in by_topic(places).items()]
-        return {place: topic.partitions[place.partition] for topic, numbers in topics for place in topic.places(numbers)}
+        topics = [(self._topics.describe(name), numbers) for name, numbers in by_topic(partitions).items()]
+        return {
+            topic_partition: topic.partitions[topic_partition.partition]
+            for topic, numbers in topics
+            for topic_partition in topic.places(numbers)
+        }
 
 
 def spread(nodes: Sequence[int], places: Sequence[TopicPartition]) -> dict[TopicPartition, list[int]]:
     """Assign these nodes as the replicas of each partition, rotated so that not one node leads all partitions."""
-    firsts = {place: place.partition % len(nodes) if len(places) > 1 else 0 for place in places}
-    return {place: [*nodes[first:], *nodes[:first]] for place, first in firsts.items()}
+    firsts = {topic_partition: topic_partition.partition % len(nodes) if len(places) > 1 else 0 for topic_partition in places}
+    return {partition: [*nodes[first:], *nodes[:first]] for partition, first in firsts.items()}
 
 
 def astray(wanted: Assignment, found: Mapping[TopicPartition, Partition]) -> list[TopicPartition]:
     """Return the partitions whose replicas differ from the wanted assignment."""
-    return [place for place, nodes in wanted.items() if list(found[place].replicas) != list(nodes)]
+    return [partition for partition, nodes in wanted.items() if list(found[partition].replicas) != list(nodes)]
 
 
 def copy_of(move: Move, sizes: Mapping[int, int]) -> Copy:
@@ -203,7 +216,8 @@ def copy_of(move: Move, sizes: Mapping[int, int]) -> Copy:
 
     `sizes` are those of the partition, by node. The largest replica shows how much is to be copied.
     """
-    copied, whole = [sizes.get(node, 0) for node in move.adding], max(sizes.values(), default=0) * len(move.adding)
+    copied = [sizes.get(node, 0) for node in move.adding]
+    whole = max(sizes.values(), default=0) * len(move.adding)
     return Copy(move, min(copied, default=0), sum(copied) / whole if whole else 0.0)
 
 
@@ -214,7 +228,7 @@ def throttle_of(held: Assignment, wanted: Assignment, bytes_per_s: int, in_servi
     """
     nodes = {node for assignment in (held, wanted) for replicas in assignment.values() for node in replicas if node in in_service}
     changes: dict[Resource, Changes] = {Resource.broker(node): dict.fromkeys(RATES, str(bytes_per_s)) for node in sorted(nodes)}
-    new = {place: [node for node in replicas if node not in held[place]] for place, replicas in wanted.items()}
+    new = {partition: [node for node in replicas if node not in held[partition]] for partition, replicas in wanted.items()}
     for name, numbers in by_topic(wanted).items():
         changes[Resource.topic(name)] = {
             key: ",".join(f"{number}:{node}" for number in numbers for node in side[TopicPartition(name, number)])

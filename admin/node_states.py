@@ -17,9 +17,9 @@ def node_states(admin: Admin, nodes: Iterable[int], name: str) -> dict[int, Any]
     settings.
     """
     try:
-        found = admin.transport.try_each(
+        reports = admin.transport.try_each(
             nodes, lambda node: admin.configs.state(Resource.broker(node), name, node=node, timeout_s=TIMEOUT_S)
         )
     except AdminError:
         return {}
-    return {node: one for node, one in sorted(found.items()) if one}
+    return {node: report for node, report in sorted(reports.items()) if report}

@@ -52,7 +52,7 @@ class Facts:
 
     def days_left(self, now: float) -> dict[str, int]:
         """Return the days until each certificate expires, by its use. Negative for a certificate that has expired."""
-        return {use: int((at - now) // DAY_S) for use, at in self.certificates.items()}
+        return {use: int((expires_at - now) // DAY_S) for use, expires_at in self.certificates.items()}
 
     def warnings(self, node: int, now: float) -> list[str]:
         """Return a sentence for each certificate that has expired or expires soon."""
@@ -68,21 +68,24 @@ class Nodes:
     """Lists nodes, and drains, decommissions or unregisters them. Each method raises AdminError."""
 
     def __init__(self, transport: Transport, topics: Topics, configs: Configs) -> None:
-        self._transport, self._topics, self._configs = transport, topics, configs
+        self._transport = transport
+        self._topics = topics
+        self._configs = configs
 
     def all(self) -> dict[int, Broker]:
         """Return the registered brokers by id. Fenced ones are missing before Kafka 4.0, and if the user may not see them."""
         try:
             body = {"endpoint_type": 1, "include_fenced_brokers": True}
-            found = self._transport.request(ApiKey.DESCRIBE_CLUSTER, body, versions=range(2, 100)).brokers
+            entries = self._transport.request(ApiKey.DESCRIBE_CLUSTER, body, versions=range(2, 100)).brokers
         except AdminError as error:
             if not (error.is_not_permitted or isinstance(error, Unsupported)):
                 raise
             return dict(self._topics.metadata(()).brokers)
         brokers = {
-            one.broker_id: Broker(one.broker_id, join_address(one.host, one.port), one.rack, one.is_fenced) for one in found
+            entry.broker_id: Broker(entry.broker_id, join_address(entry.host, entry.port), entry.rack, entry.is_fenced)
+            for entry in entries
         }
-        self._transport.learn_addresses({node: one.address for node, one in brokers.items()})
+        self._transport.learn_addresses({node: broker.address for node, broker in brokers.items()})
         return dict(sorted(brokers.items()))
 
     def facts(self, node: Node = None) -> Facts:
@@ -91,11 +94,11 @@ class Nodes:
         It waits only briefly, and returns empty facts instead of raising an error.
         """
         try:
-            found = self._configs.state(ALL_BROKERS, FACTS, node=node, timeout_s=FACTS_TIMEOUT_S) or {}
+            report = self._configs.state(ALL_BROKERS, FACTS, node=node, timeout_s=FACTS_TIMEOUT_S) or {}
         except AdminError:
             return Facts()
-        http = found.get("http", {})
-        return Facts(found.get("version"), found.get("certificates", {}), http.get("port"), http.get("tls", False))
+        http = report.get("http", {})
+        return Facts(report.get("version"), report.get("certificates", {}), http.get("port"), http.get("tls", False))
 
     def facts_of_each(self, nodes: Iterable[int]) -> dict[int, Facts]:
         """Return the facts of several nodes, requested in parallel."""
@@ -105,18 +108,20 @@ class Nodes:
     def services(self) -> dict[int, Service]:
         """Return the service state, host and rack of each node. A node that is missing has the defaults of `Service`."""
         values = values_of(self._configs.describe(ALL_BROKERS, [DRAINED, DECOMMISSIONED, PLACES]))
-        places = {int(node): place for node, place in (state_in(values, PLACES) or {}).items()}
+        locations = {int(node): location for node, location in (state_in(values, PLACES) or {}).items()}
         lists = ((DRAINED, "drained"), (DECOMMISSIONED, "decommissioned"))
-        words = {int(node): word for key, word in lists for node in values.get(key, "").split(",") if node.strip().isdecimal()}
+        states = {int(node): state for key, state in lists for node in values.get(key, "").split(",") if node.strip().isdecimal()}
         return {
-            node: Service(words.get(node, Service().word), places.get(node, {}).get("host"), places.get(node, {}).get("rack"))
-            for node in sorted({*places, *words})
+            node: Service(
+                states.get(node, Service().word), locations.get(node, {}).get("host"), locations.get(node, {}).get("rack")
+            )
+            for node in sorted({*locations, *states})
         }
 
     def on_probation(self) -> dict[int, str]:
         """Return the nodes that count as slow, each with the evidence as a sentence. Empty if the user may not see them."""
-        found = if_permitted(lambda: self._configs.describe(ALL_BROKERS, [PROBATIONS])) or {}
-        slow = state_in(values_of(found), PROBATIONS) or {}
+        settings = if_permitted(lambda: self._configs.describe(ALL_BROKERS, [PROBATIONS])) or {}
+        slow = state_in(values_of(settings), PROBATIONS) or {}
         return {int(node): evidence for node, evidence in slow.items()}
 
     def drain(self, node: int, *, validate_only: bool = False) -> None:

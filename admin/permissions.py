@@ -15,10 +15,10 @@ def check_topics(admin: Admin, names: Iterable[str], operation: Operation) -> No
     """Raise AdminError if the user may not perform the operation on one of the topics. A missing topic passes."""
     named = [{"name": name} for name in sorted(set(names))]
     body = {"topics": named, "allow_auto_topic_creation": False, "include_topic_authorized_operations": True}
-    for one in admin.transport.request(ApiKey.METADATA, body).topics:
-        is_lacking = not one.error_code and lacks(one.topic_authorized_operations, operation)
-        if is_lacking or one.error_code == ErrorCode.topic_authorization_failed:
-            raise Refused(ErrorCode.topic_authorization_failed, f"the user lacks {operation.name} for topic {one.name!r}")
+    for topic in admin.transport.request(ApiKey.METADATA, body).topics:
+        is_lacking = not topic.error_code and lacks(topic.topic_authorized_operations, operation)
+        if is_lacking or topic.error_code == ErrorCode.topic_authorization_failed:
+            raise Refused(ErrorCode.topic_authorization_failed, f"the user lacks {operation.name} for topic {topic.name!r}")
 
 
 def check_group(admin: Admin, group: str) -> None:
@@ -34,7 +34,7 @@ def check_group(admin: Admin, group: str) -> None:
 
 def user_of(admin: Admin) -> str:
     """Log in, and request the name that ACLs have for this client. Raises AdminError."""
-    found = admin.transport.send(ApiKey.FIND_COORDINATOR, {"key_type": USER}, versions=range(1, 4))
-    if found.error_code:
+    response = admin.transport.send(ApiKey.FIND_COORDINATOR, {"key_type": USER}, versions=range(1, 4))
+    if response.error_code:
         raise Unsupported("the nodes do not name the user of a token: that needs a newer version of quorumlog")
-    return str(found.host)
+    return str(response.host)

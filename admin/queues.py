@@ -90,9 +90,13 @@ class Queues:
     """Creates, describes and deletes job queues. Each method raises AdminError."""
 
     def __init__(self, transport: Transport, topics: Topics, configs: Configs) -> None:
-        self._transport, self._topics, self._configs = transport, topics, configs
+        self._transport = transport
+        self._topics = topics
+        self._configs = configs
         self._tenants = Tenants(transport, topics, configs)
-        self._groups, self._shares, self._features = Groups(transport), Shares(transport), Features(transport)
+        self._groups = Groups(transport)
+        self._shares = Shares(transport)
+        self._features = Features(transport)
 
     def create(
         self,
@@ -117,7 +121,7 @@ class Queues:
                 raise InvalidInput(f"the {what} of queue {name!r} must be above 0, not {number}")
         if self._features.level() < QUEUES:
             raise Unsupported(f"queues need a quorumlog cluster at feature level {QUEUES}; see `quorumlog features`")
-        tenant = next((one for one in self._tenants.visible() if name.startswith(one.prefix)), None)
+        tenant = next((candidate for candidate in self._tenants.visible() if name.startswith(candidate.prefix)), None)
         longest_ms = int((tenant.limits if tenant else {}).get(RETENTION_MAX, 2**63 - 1))
         retention_ms = retention_ms or min(RETENTION_MS, longest_ms)
         letters_ms = min(2 * max(retention_ms, RETENTION_MS), longest_ms)
@@ -140,19 +144,19 @@ class Queues:
 
         self._check_topic(name, partitions, of_jobs)
         check_group_settings(self._configs, name, of_group)
-        letters = self._dead_letter_topic(name, tenant.prefix if tenant else "")
-        of_group = {**of_group, DEAD_LETTER_TOPIC: letters}
-        self._check_topic(letters, 1, of_letters)
-        self._check_room(name, letters, partitions, of_jobs)
-        self._check_group(name, letters, of_group)
+        dead_letter_topic = self._dead_letter_topic(name, tenant.prefix if tenant else "")
+        of_group = {**of_group, DEAD_LETTER_TOPIC: dead_letter_topic}
+        self._check_topic(dead_letter_topic, 1, of_letters)
+        self._check_room(name, dead_letter_topic, partitions, of_jobs)
+        self._check_group(name, dead_letter_topic, of_group)
 
-        self._topics.create(letters, partitions=1, configs=of_letters, exist_ok=True)
+        self._topics.create(dead_letter_topic, partitions=1, configs=of_letters, exist_ok=True)
         self._configs.alter(Resource.group(name), of_group)  # before the topic exists, so that no worker begins at its end
         if not has_delays:  # a topic that states the setting counts as one in which records may still wait
             of_jobs = {key: value for key, value in of_jobs.items() if key != DELAY_ENABLE}
         self._topics.create(name, partitions=partitions, configs=of_jobs, exist_ok=True)
         self._transport.persist(lambda: self._store_positions(name))
-        return letters
+        return dead_letter_topic
 
     def all(self) -> list[Queue]:
         """Return the queues that the user may describe, in the order of their names."""
@@ -160,10 +164,11 @@ class Queues:
 
     def describe(self, name: str) -> Queue:
         """Return the settings and the job counts of a queue. Raises NotFound, with a similar name if there is one."""
-        settings, group = self._settings(name), self._groups.find(name)
+        settings = self._settings(name)
+        group = self._groups.find(name)
         unfinished = self._shares.unfinished(name).get(name)
-        parts = [one for one in self._shares.deliveries(name) if one.topic == name] if group else []
-        begun = sum(one.in_flight + one.backing_off + one.archiving for one in parts)
+        parts = [part for part in self._shares.deliveries(name) if part.topic == name] if group else []
+        begun = sum(part.in_flight + part.backing_off + part.archiving for part in parts)
         return Queue(
             name=name,
             dead_letters=settings[DEAD_LETTER_TOPIC],
@@ -173,31 +178,33 @@ class Queues:
             is_ordered=settings["share.ordering"] == "key",
             workers=len(group.members) if group else 0,
             waiting=None if unfinished is None else max(0, unfinished - begun),
-            running=sum(one.in_flight for one in parts),
-            backing_off=sum(one.backing_off for one in parts),
-            accepted=sum(one.accepted for one in parts),
-            dead=sum(one.failed for one in parts),
-            expired=sum(one.expired for one in parts),
-            deleted=sum(one.deleted for one in parts),
-            locks=[RunningJob(one.partition, lock.offset, lock.member, lock.age_s) for one in parts for lock in one.locks],
+            running=sum(part.in_flight for part in parts),
+            backing_off=sum(part.backing_off for part in parts),
+            accepted=sum(part.accepted for part in parts),
+            dead=sum(part.failed for part in parts),
+            expired=sum(part.expired for part in parts),
+            deleted=sum(part.deleted for part in parts),
+            locks=[RunningJob(part.partition, lock.offset, lock.member, lock.age_s) for part in parts for lock in part.locks],
         )
 
     def check_delete(self, name: str) -> list[str]:
         """Return the topics that `delete` would delete. A dead-letter topic stays if another group may use it."""
-        letters = self._settings(name)[DEAD_LETTER_TOPIC]
-        if (group := self._groups.find(name)) is not None and group.members:
+        dead_letter_topic = self._settings(name)[DEAD_LETTER_TOPIC]
+        group = self._groups.find(name)
+        if group is not None and group.members:
             raise Refused(ErrorCode.non_empty_group, f"queue {name!r} is in use; stop its workers first")
         listed = if_permitted(lambda: self._configs.resources(Kind.GROUP))
-        others = {one.name for one in listed or ()} - {name}
-        readable = self._shares.settings(sorted(others))
+        other_groups = {resource.name for resource in listed or ()} - {name}
+        readable = self._shares.settings(sorted(other_groups))
         used = {settings.get(DEAD_LETTER_TOPIC) for settings in readable.values()}
-        if listed is None or readable.keys() != others:
-            used.add(letters)
-        return [topic for topic in (name, letters) if topic and topic not in used and self._topics.find(topic)]
+        if listed is None or readable.keys() != other_groups:
+            used.add(dead_letter_topic)
+        return [topic for topic in (name, dead_letter_topic) if topic and topic not in used and self._topics.find(topic)]
 
     def delete(self, name: str) -> None:
         """Delete a queue without workers, with its jobs and dead-letter records. An interrupted deletion can be repeated."""
-        topics, resource = self.check_delete(name), Resource.group(name)
+        topics = self.check_delete(name)
+        resource = Resource.group(name)
         if self._groups.find(name) is not None:
             self._groups.delete(name)
         for topic in topics:
@@ -229,35 +236,39 @@ class Queues:
         except Refused as error:
             if error.code is not ErrorCode.topic_already_exists:  # several workers can create their queue at the same time
                 raise
-        held = {"partitions": str(len(self._topics.wait_for_leaders(name).partitions)), **self._configs.of_topic(name)}
-        _check_same(Resource.topic(name), held, {"partitions": partitions, **wanted})
+        current = {"partitions": str(len(self._topics.wait_for_leaders(name).partitions)), **self._configs.of_topic(name)}
+        _check_same(Resource.topic(name), current, {"partitions": partitions, **wanted})
 
-    def _check_room(self, name: str, letters: str, partitions: int, configs: Values) -> None:
+    def _check_room(self, name: str, dead_letter_topic: str, partitions: int, configs: Values) -> None:
         """Check that a limit of partitions has room for both topics of a new queue. The cluster validates each alone."""
-        if self._topics.metadata([name, letters]).topics:
+        if self._topics.metadata([name, dead_letter_topic]).topics:
             return
         try:
             self._topics.check_create(name, partitions=partitions + 1, configs=configs)
         except Refused as error:
-            if error.code is not ErrorCode.topic_already_exists and self._topics.find(letters) is None:  # no concurrent creation
-                reason = f"queue {name!r} needs {partitions + 1} partitions, with that of {letters}: {error.message}"
+            if (
+                error.code is not ErrorCode.topic_already_exists and self._topics.find(dead_letter_topic) is None
+            ):  # no concurrent creation
+                reason = f"queue {name!r} needs {partitions + 1} partitions, with that of {dead_letter_topic}: {error.message}"
                 raise Refused(error.code, reason) from None
 
-    def _check_group(self, name: str, letters: str, wanted: Values) -> None:
+    def _check_group(self, name: str, dead_letter_topic: str, wanted: Values) -> None:
         """Check that the queue's group is new, or is a share group with the wanted settings."""
-        group, held = self._groups.find(name), self._configs.describe(Resource.group(name))
+        group = self._groups.find(name)
+        current = self._configs.describe(Resource.group(name))
         if group is not None and group.type != SHARE:
             raise InvalidInput(f"a queue has the name of its share group, and {name!r} is a consumer group")
-        if is_queue(values_of(held)) and not self._topics.metadata([name, letters]).topics:
+        if is_queue(values_of(current)) and not self._topics.metadata([name, dead_letter_topic]).topics:
             return  # these settings are left from a queue whose topics were deleted
-        if group is not None or any(one.source == "group" for one in held.values()):
-            _check_same(Resource.group(name), values_of(held), wanted)
+        if group is not None or any(setting.source == "group" for setting in current.values()):
+            _check_same(Resource.group(name), values_of(current), wanted)
 
     def _store_positions(self, name: str) -> None:
         """Store start offsets for the queue's share group, so that it exists and has a lag before a worker runs."""
-        places, held = self._topics.describe(name).places(), self._shares.starts([name])[name]
+        partitions = self._topics.describe(name).places()
+        starts = self._shares.starts([name])[name]
         try:
-            if missing := {place: 0 for place in places if place not in held}:
+            if missing := {partition: 0 for partition in partitions if partition not in starts}:
                 self._shares.reset(name, missing)
         except PartialFailure as failure:
             if failure.code is not ErrorCode.non_empty_group:  # a worker that has joined begins at the start, too
@@ -274,15 +285,15 @@ class Queues:
         return [name for name, settings in self._share_groups().items() if name in topics and is_queue(settings)]
 
     def _share_groups(self) -> dict[str, dict[str, str]]:
-        return self._shares.settings(one.id for one in self._groups.all().values() if one.type == SHARE)
+        return self._shares.settings(listing.id for listing in self._groups.all().values() if listing.type == SHARE)
 
 
-def _check_same(resource: Resource, held: Mapping[str, str], wanted: Values) -> None:
+def _check_same(resource: Resource, current: Mapping[str, str], wanted: Values) -> None:
     """Raise InvalidInput if a resource's current settings differ from the wanted ones."""
     texts = {key: as_text(value) for key, value in wanted.items()}
-    if others := {key: text for key, text in texts.items() if held.get(key) != text}:
-        differences = "; ".join(f"{key} is {held.get(key) or 'empty'}, not {text}" for key, text in others.items())
-        changes = " ".join(f"--set {key}={text}" for key, text in others.items())
+    if differing := {key: text for key, text in texts.items() if current.get(key) != text}:
+        differences = "; ".join(f"{key} is {current.get(key) or 'empty'}, not {text}" for key, text in differing.items())
+        changes = " ".join(f"--set {key}={text}" for key, text in differing.items())
         command = f"quorumlog configs alter {resource.kind.name.lower()} {resource.name} {changes}"
-        remedy = "Choose another name or other options" + ("" if "partitions" in others else f", or run `{command}`")
+        remedy = "Choose another name or other options" + ("" if "partitions" in differing else f", or run `{command}`")
         raise InvalidInput(f"{resource} exists with other settings than this queue needs: {differences}. {remedy}")

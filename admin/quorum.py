@@ -66,7 +66,8 @@ class Quorum:
     def add(self, node: int, observer: Observer = SILENT, *, timeout_s: float = COPY_S, start_s: float = START_S) -> None:
         """Make a node a voter as soon as it has the metadata log. It must begin to copy the log within `start_s`."""
         body: dict[str, object] = {"cluster_id": None, "timeout_ms": ATTEMPT_MS, "voter_id": node, "listeners": []}
-        deadline, said = time.monotonic() + timeout_s, ""
+        deadline = time.monotonic() + timeout_s
+        last_message = ""
         while True:
             self._wait_for_learner(node, min(deadline, time.monotonic() + start_s), observer)
             error = error_in(
@@ -78,8 +79,8 @@ class Quorum:
                 raise error
             if time.monotonic() > deadline:
                 raise Stalled(f"no result within {timeout_s:g} s: {error.message}")
-            if error.message != said:
-                observer.notify(said := error.message)
+            if error.message != last_message:
+                observer.notify(last_message := error.message)
             time.sleep(PAUSE_S)
 
     def remove(self, node: int) -> None:
@@ -92,13 +93,14 @@ class Quorum:
 
     def update(self, node: int, address: str) -> None:
         """Change the address at which the other nodes reach a voter. The voter must respond there already."""
-        if (place := split_address(address)) is None:
+        host_and_port = split_address(address)
+        if host_and_port is None:
             raise InvalidInput(f"the address is {address!r}; expected HOST:PORT")
         body = {
             "cluster_id": None,
             "current_leader_epoch": -1,
             "voter_id": node,
-            "listeners": [{"name": "CONTROLLER", "host": place[0], "port": place[1]}],
+            "listeners": [{"name": "CONTROLLER", "host": host_and_port[0], "port": host_and_port[1]}],
             "k_raft_version_feature": {"min_supported_version": 0, "max_supported_version": 1},
         }
         reasons = {  # the response has a code, and no message
@@ -116,13 +118,13 @@ class Quorum:
 
         The node may have just started. A request to add it would block other changes of the voters meanwhile.
         """
-        said = ""
+        last_reason = ""
         while (reason := why_no_learner(self.members(), node)) is not None:
             if time.monotonic() > deadline:
                 raise AdminError(f"{reason}. The voters have not changed")
-            if reason != said:
+            if reason != last_reason:
                 observer.notify(f"waiting up to {deadline - time.monotonic():.0f} s: {reason}")
-            said = reason
+            last_reason = reason
             time.sleep(PAUSE_S)
 
 
@@ -132,36 +134,37 @@ def members_of(response: Struct, in_service: Iterable[int]) -> list[Member]:
     In the response, `nodes` has all configured voters. A voter that does not count is listed among the observers.
     """
     (partition,) = response.topics[0].partitions
-    listeners_by_voter = {one.node_id: one.listeners for one in response.nodes}
-    counted, up = {one.replica_id for one in partition.current_voters}, {*in_service, partition.leader_id}
-    nodes = sorted([*partition.current_voters, *partition.observers], key=lambda one: one.replica_id)
-    end = max(one.log_end_offset for one in nodes)
+    listeners_by_voter = {node.node_id: node.listeners for node in response.nodes}
+    counted = {voter.replica_id for voter in partition.current_voters}
+    up = {*in_service, partition.leader_id}
+    nodes = sorted([*partition.current_voters, *partition.observers], key=lambda replica: replica.replica_id)
+    end = max(replica.log_end_offset for replica in nodes)
 
-    def role(one: Struct) -> Role:
-        if one.replica_id in counted:
-            return "leader" if one.replica_id == partition.leader_id else "voter"
-        if one.replica_id in listeners_by_voter:
+    def role(replica: Struct) -> Role:
+        if replica.replica_id in counted:
+            return "leader" if replica.replica_id == partition.leader_id else "voter"
+        if replica.replica_id in listeners_by_voter:
             return "uncounted"
-        return "learner" if one.log_end_offset >= 0 else "observer"
+        return "learner" if replica.log_end_offset >= 0 else "observer"
 
     return [
         Member(
-            id=one.replica_id,
-            role=role(one),
-            entries_behind=end - one.log_end_offset if one.log_end_offset >= 0 else None,
+            id=replica.replica_id,
+            role=role(replica),
+            entries_behind=end - replica.log_end_offset if replica.log_end_offset >= 0 else None,
             address=next(
-                (join_address(listener.host, listener.port) for listener in listeners_by_voter.get(one.replica_id, ())), None
+                (join_address(listener.host, listener.port) for listener in listeners_by_voter.get(replica.replica_id, ())), None
             ),
-            storage_id=str(one.replica_directory_id),
-            state="up" if one.replica_id in up else "down",
+            storage_id=str(replica.replica_directory_id),
+            state="up" if replica.replica_id in up else "down",
         )
-        for one in nodes
+        for replica in nodes
     ]
 
 
 def voters_of(members: Iterable[Member]) -> list[int]:
     """Return the ids of the voters, including those that do not count for now."""
-    return [one.id for one in members if one.role in ("leader", "voter", "uncounted")]
+    return [member.id for member in members if member.role in ("leader", "voter", "uncounted")]
 
 
 def require_voter(node: int, voters: Sequence[int]) -> None:
@@ -180,18 +183,18 @@ def tolerance(count: int) -> str:
 def present_tolerance(members: Sequence[Member]) -> str:
     """Return a phrase that says how many voters can still fail, besides those that are down or do not count."""
     voters = voters_of(members)
-    missing = [one.id for one in members if one.id in voters and (one.state != "up" or one.role == "uncounted")]
+    missing = [member.id for member in members if member.id in voters and (member.state != "up" or member.role == "uncounted")]
     if not missing:
         return tolerance(len(voters))
-    more = max(0, (len(voters) - 1) // 2 - len(missing))
-    return f"down or uncounted: {ids_text(missing)}; {more or 'no'} more can fail"
+    spare = max(0, (len(voters) - 1) // 2 - len(missing))
+    return f"down or uncounted: {ids_text(missing)}; {spare or 'no'} more can fail"
 
 
 def why_no_learner(members: Sequence[Member], node: int) -> str | None:
     """Return the reason why the node cannot become a voter, or None if it copies or has the metadata log."""
-    member = next((one for one in members if one.id == node), None)
+    member = next((candidate for candidate in members if candidate.id == node), None)
     if member is None:
-        return f"there is no node {node}; there are {ids_text(one.id for one in members)}"
+        return f"there is no node {node}; there are {ids_text(candidate.id for candidate in members)}"
     if member.role != "observer":
         return None
     if member.state != "up":

@@ -76,7 +76,8 @@ def value_of(key: str, text: str) -> float:
 
 def as_node_knows(entity: Entity) -> Entity:
     """Normalize the names of an entity to the node's spelling: `User:alice` becomes `alice`, and an IP is canonical."""
-    user, ip = entity.get("user"), entity.get("ip")
+    user = entity.get("user")
+    ip = entity.get("ip")
     return {**entity, **({"user": user.removeprefix("User:")} if user else {}), **({"ip": address_of(ip) or ip} if ip else {})}
 
 

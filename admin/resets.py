@@ -19,13 +19,17 @@ TIMESTAMP_MS_MIN = 10**12  # the year 2001
 
 def offsets_of(admin: Admin, group: str) -> Offsets:
     """Return the committed offsets of a consumer group, or the start offsets of a share group."""
-    return admin.groups.offsets(group) or {place: one.offset for place, one in admin.shares.starts([group])[group].items()}
+    return admin.groups.offsets(group) or {
+        partition: start.offset for partition, start in admin.shares.starts([group])[group].items()
+    }
 
 
 def set_offsets(admin: Admin, group: str, new: Offsets, *, is_share: bool = False) -> None:
     """Set the offsets of a consumer group or a share group. `is_share` decides the type of a group that does not exist yet."""
-    found = admin.groups.find(group)
-    (admin.shares.reset if is_share or (found is not None and found.type == SHARE) else admin.groups.commit)(group, new)
+    description = admin.groups.find(group)
+    (admin.shares.reset if is_share or (description is not None and description.type == SHARE) else admin.groups.commit)(
+        group, new
+    )
 
 
 def places_to_reset(admin: Admin, targets: Iterable[tuple[str, Iterable[int]]], committed: Offsets) -> list[TopicPartition]:
@@ -34,21 +38,24 @@ def places_to_reset(admin: Admin, targets: Iterable[tuple[str, Iterable[int]]], 
     A target without partition numbers selects its whole topic. Without targets, the partitions with a committed offset are
     selected.
     """
-    chosen = {place for topic, numbers in targets for place in admin.topics.describe(topic).places(numbers)}
+    chosen = {partition for topic, numbers in targets for partition in admin.topics.describe(topic).places(numbers)}
     return sorted(chosen or committed)
 
 
 def apply_reset(admin: Admin, group: str, new: Offsets, before: Offsets) -> None:
     """Commit offsets that were planned earlier, when the group had the offsets `before`. Raises AdminError."""
     admin.groups.require_idle(group)
-    places = [place for name, numbers in by_topic(new).items() for place in admin.topics.describe(name).places(numbers)]
-    committed, logs = offsets_of(admin, group), logs_to_reset(admin, places)
-    for place, offset in new.items():
-        if committed.get(place) != before.get(place):
-            raise AdminError(f"the offset of group {group!r} in {place} has changed; preview again")
-        if not logs.starts[place] <= offset <= logs.ends[place]:
-            span = f"{logs.starts[place]} to {logs.ends[place]}"
-            raise AdminError(f"{place} has the offsets {span}, not {offset}; preview again")
+    partitions = [
+        partition for name, numbers in by_topic(new).items() for partition in admin.topics.describe(name).places(numbers)
+    ]
+    committed = offsets_of(admin, group)
+    logs = logs_to_reset(admin, partitions)
+    for partition, offset in new.items():
+        if committed.get(partition) != before.get(partition):
+            raise AdminError(f"the offset of group {group!r} in {partition} has changed; preview again")
+        if not logs.starts[partition] <= offset <= logs.ends[partition]:
+            span = f"{logs.starts[partition]} to {logs.ends[partition]}"
+            raise AdminError(f"{partition} has the offsets {span}, not {offset}; preview again")
     set_offsets(admin, group, new)
 
 
@@ -79,26 +86,31 @@ def new_offsets(
     now_ms: int,
 ) -> Offsets:
     """Compute each partition's offset for the wanted position, clamped to the range of its log. Raises InvalidInput."""
-    found: Mapping[TopicPartition, int | None]
+    targets: Mapping[TopicPartition, int | None]
     match wanted:
         case Earliest():
-            found = starts
+            targets = starts
         case Latest():
-            found = ends
+            targets = ends
         case Exactly(offset=offset):
             if max([TIMESTAMP_MS_MIN, *ends.values()]) < offset <= now_ms:
                 moment = datetime.fromtimestamp(offset / 1000, UTC).isoformat(timespec="milliseconds")
                 raise InvalidInput(f"no partition has the offset {offset}. If that is a time, write it as {moment}")
-            found = dict.fromkeys(places, offset)
+            targets = dict.fromkeys(places, offset)
         case Shift(count=count):
             if missing := _missing(places, committed):
                 raise InvalidInput(f"nothing is committed to shift from in {missing}")
-            found = {one: committed[one] + count for one in places}
+            targets = {partition: committed[partition] + count for partition in places}
         case At(timestamp_ms=timestamp_ms):
-            found = at_time(timestamp_ms)
+            targets = at_time(timestamp_ms)
         case Ago(seconds=seconds):
-            found = at_time(now_ms - round(1000 * seconds))
-    return {one: ends[one] if (at := found.get(one)) is None else min(max(at, starts[one]), ends[one]) for one in places}
+            targets = at_time(now_ms - round(1000 * seconds))
+    return {
+        partition: ends[partition]
+        if (target := targets.get(partition)) is None
+        else min(max(target, starts[partition]), ends[partition])
+        for partition in places
+    }
 
 
 def logs_to_reset(admin: Admin, places: Sequence[TopicPartition]) -> Logs:
@@ -109,6 +121,6 @@ def logs_to_reset(admin: Admin, places: Sequence[TopicPartition]) -> Logs:
     return logs
 
 
-def _missing(places: Sequence[TopicPartition], known: Offsets) -> str:
+def _missing(partitions: Sequence[TopicPartition], offsets: Offsets) -> str:
     """Return the names of the first few partitions that have no offset, separated by commas."""
-    return ", ".join([f"{topic}-{number}" for topic, number in places if (topic, number) not in known][:NAMED_MAX])
+    return ", ".join([f"{topic}-{number}" for topic, number in partitions if (topic, number) not in offsets][:NAMED_MAX])

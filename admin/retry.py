@@ -69,7 +69,8 @@ def pause_after(failures: int, *, first_s: float, max_s: float) -> float:
 @contextmanager
 def _within(timeout_s: float) -> Iterator[float]:
     """Set and yield the deadline of a call, which is never later than that of an enclosing call."""
-    deadline, outer = time.monotonic() + timeout_s, _deadline.get()
+    deadline = time.monotonic() + timeout_s
+    outer = _deadline.get()
     deadline = deadline if outer is None else min(deadline, outer)
     token = _deadline.set(deadline)
     try:

@@ -107,7 +107,7 @@ class Shares:
                 return {group: {} for group in ids}
             body = {"groups": [{"group_id": group, "topics": None} for group in ids]}
             response = self._transport.send(ApiKey.DESCRIBE_SHARE_GROUP_OFFSETS, body, node=node)
-            return {one.group_id: _starts(one) for one in response.groups}
+            return {result.group_id: _starts(result) for result in response.groups}
 
         return self._transport.scatter(groups, send, self._transport.coordinators)
 
@@ -119,28 +119,32 @@ class Shares:
         topics = [
             {
                 "topic_name": name,
-                "partitions": [{"partition_index": one, "start_offset": offsets[TopicPartition(name, one)]} for one in numbers],
+                "partitions": [
+                    {"partition_index": number, "start_offset": offsets[TopicPartition(name, number)]} for number in numbers
+                ],
             }
             for name, numbers in by_topic(offsets).items()
         ]
         outcomes = {
-            TopicPartition(topic.topic_name, one.partition_index): error_in(one, f"{topic.topic_name}-{one.partition_index}")
+            TopicPartition(topic.topic_name, result.partition_index): error_in(
+                result, f"{topic.topic_name}-{result.partition_index}"
+            )
             for topic in self._change(ApiKey.ALTER_SHARE_GROUP_OFFSETS, group, topics)
-            for one in topic.partitions
+            for result in topic.partitions
         }
         check_all(outcomes)
 
     def forget(self, group: str, topics: Iterable[str]) -> None:
         """Delete the positions of a group without members in these topics."""
         results = self._change(ApiKey.DELETE_SHARE_GROUP_OFFSETS, group, [{"topic_name": name} for name in topics])
-        check_all({one.topic_name: error_in(one, f"topic {one.topic_name!r}") for one in results})
+        check_all({result.topic_name: error_in(result, f"topic {result.topic_name!r}") for result in results})
 
     def deliveries(self, group: str) -> list[Deliveries]:
         """Return the delivery states of a share group, for each partition.
 
         Empty with Apache Kafka, and without the permission DESCRIBE_CONFIGS for the group.
         """
-        return [_deliveries(one) for one in self._report(group, DELIVERIES) or ()]
+        return [_deliveries(entry) for entry in self._report(group, DELIVERIES) or ()]
 
     def unfinished(self, group: str) -> dict[str, int | None]:
         """Return the number of a group's unfinished records by topic, or None for a topic whose leader does not respond.
@@ -151,11 +155,11 @@ class Shares:
 
     def settings(self, groups: Iterable[str]) -> dict[str, dict[str, str]]:
         """Return the values of the settings of each group. Groups whose settings the cluster refuses to describe are left out."""
-        found, errors = partly(lambda: Configs(self._transport).describe_all(map(Resource.group, groups)))
+        described, errors = partly(lambda: Configs(self._transport).describe_all(map(Resource.group, groups)))
         for error in errors.values():
             if error.is_retriable:
                 raise error
-        return {resource.name: values_of(settings) for resource, settings in found.items()}
+        return {resource.name: values_of(settings) for resource, settings in described.items()}
 
     def unlock(self, group: str, place: TopicPartition, offsets: Iterable[int], *, reject: bool = False) -> None:
         """End the locks of these records, which are then delivered again, or rejected. If one is not locked, no lock ends."""
@@ -173,18 +177,20 @@ class Shares:
 
         return self._transport.at_coordinator(group, attempt)
 
-    def _intervene(self, group: str, member: str, place: TopicPartition, offsets: Iterable[int], kind: int) -> None:
+    def _intervene(self, group: str, member: str, topic_partition: TopicPartition, offsets: Iterable[int], kind: int) -> None:
         """Acknowledge offsets at the partition's leader under a special member id, without joining the group."""
-        batches = [{"first_offset": one, "last_offset": one, "acknowledge_types": [kind]} for one in sorted(set(offsets))]
-        partitions = [{"partition_index": place.partition, "acknowledgement_batches": batches}]
-        topics = [{"topic_id": Topics(self._transport).describe(place.topic).id, "partitions": partitions}]
+        batches = [
+            {"first_offset": offset, "last_offset": offset, "acknowledge_types": [kind]} for offset in sorted(set(offsets))
+        ]
+        partitions = [{"partition_index": topic_partition.partition, "acknowledgement_batches": batches}]
+        topics = [{"topic_id": Topics(self._transport).describe(topic_partition.topic).id, "partitions": partitions}]
         body = {"group_id": group, "member_id": member, "share_session_epoch": -1, "topics": topics}
 
         def send(node: Node, _: list[TopicPartition]) -> dict[TopicPartition, AdminError | None]:
             response = checked(self._transport.send(ApiKey.SHARE_ACKNOWLEDGE, body, node=node), f"share group {group!r}")
-            return {place: error_in(response.responses[0].partitions[0], str(place))}
+            return {topic_partition: error_in(response.responses[0].partitions[0], str(topic_partition))}
 
-        self._transport.scatter([place], send, partial(leaders, self._transport))
+        self._transport.scatter([topic_partition], send, partial(leaders, self._transport))
 
     def _change(self, api: ApiKey, group: str, topics: Sequence[Mapping[str, object]]) -> Sequence[Struct]:
         """Send a change of a group's offsets to its coordinator, and return the result for each topic."""
@@ -199,13 +205,13 @@ def _starts(group: Struct) -> dict[TopicPartition, Start] | AdminError:
     if group.error_code in NO_SHARE_GROUP:
         return {}
     partitions = {
-        TopicPartition(topic.topic_name, one.partition_index): one for topic in group.topics for one in topic.partitions
+        TopicPartition(topic.topic_name, entry.partition_index): entry for topic in group.topics for entry in topic.partitions
     }
-    errors = (error_in(one, f"group {group.group_id!r}") for one in (group, *partitions.values()))
+    errors = (error_in(entry, f"group {group.group_id!r}") for entry in (group, *partitions.values()))
     return next(filter(None, errors), None) or {
-        place: Start(one.start_offset, one.lag if one.lag >= 0 else None)
-        for place, one in partitions.items()
-        if one.start_offset >= 0
+        partition: Start(entry.start_offset, entry.lag if entry.lag >= 0 else None)
+        for partition, entry in partitions.items()
+        if entry.start_offset >= 0
     }
 
 
@@ -224,13 +230,13 @@ def _deliveries(fields: reports.Deliveries) -> Deliveries:
         limit_reached=fields.get("limit_reached"),
         dead_letters_problem=fields.get("dead_letters_problem"),
         blocking_keys=[
-            BlockingKey(_key(one["key_base64"]), one["offset"], one["waiting"], one["state"], one["member_id"])
-            for one in fields.get("blocking_keys", ())
+            BlockingKey(_key(entry["key_base64"]), entry["offset"], entry["waiting"], entry["state"], entry["member_id"])
+            for entry in fields.get("blocking_keys", ())
         ],
         backlogs=fields.get("backlogs", 0),
         accepted=fields.get("accepted", 0),
         deleted=fields.get("deleted", 0),
-        locks=[_lock(one) for one in fields.get("locks", ())],
+        locks=[_lock(entry) for entry in fields.get("locks", ())],
     )
 
 

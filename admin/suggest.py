@@ -25,12 +25,12 @@ def refuse_unknown(kind: str, given: Iterable[str], known: Collection[str]) -> N
     """Raise InvalidInput for the first of the given settings that is not known. The error's details list all names."""
     for name in given:
         if known and name not in known:
-            names = [f"  {one}" for one in sorted(known)]
+            names = [f"  {known_name}" for known_name in sorted(known)]
             raise InvalidInput(no_such_setting(kind, name, known)).with_details(["There are:", *names])
 
 
-def _nearest(name: str, known: Iterable[str]) -> str | None:
+def _nearest(name: str, known_names: Iterable[str]) -> str | None:
     """Return a "did you mean" hint with the most similar known name, or None."""
     import difflib  # only errors need it
 
-    return next((f"did you mean {one!r}?" for one in difflib.get_close_matches(name, sorted(known), n=1)), None)
+    return next((f"did you mean {match!r}?" for match in difflib.get_close_matches(name, sorted(known_names), n=1)), None)

@@ -60,11 +60,13 @@ class Tenants:
     """
 
     def __init__(self, transport: Transport, topics: Topics, configs: Configs) -> None:
-        self._transport, self._topics, self._configs = transport, topics, configs
+        self._transport = transport
+        self._topics = topics
+        self._configs = configs
 
     def names(self) -> list[str]:
         state = self._transport.persist(lambda: self._configs.state(_resource(""), NAMES))
-        return [one["name"] for one in state or ()]
+        return [entry["name"] for entry in state or ()]
 
     def all(self) -> list[Tenant]:
         return self._described(self.names())
@@ -79,9 +81,10 @@ class Tenants:
             raise
 
     def describe(self, name: str) -> Tenant:
-        if not (found := self._described([name] if name in self.names() else [])):
+        tenants = self._described([name] if name in self.names() else [])
+        if not tenants:
             raise NotFound(unknown("tenant", name, self.names()))
-        return found[0]
+        return tenants[0]
 
     def create(
         self,
@@ -111,9 +114,9 @@ class Tenants:
         validate_only: bool = False,
     ) -> None:
         """Change the users, limits and topic defaults of a tenant. Either all changes are made, or none."""
-        held = self.describe(name)
-        if strangers := [user for user in map(user_name, removed_users) if user not in held.users]:
-            raise InvalidInput(f"{strangers[0]!r} is no user of the tenant {name!r}")
+        tenant = self.describe(name)
+        if non_members := [user for user in map(user_name, removed_users) if user not in tenant.users]:
+            raise InvalidInput(f"{non_members[0]!r} is no user of the tenant {name!r}")
         changes = _changes(added_users, removed_users, limits or {}, defaults or {})
         self._configs.alter(_resource(name), changes, validate_only=validate_only)
 
@@ -127,10 +130,11 @@ class Tenants:
         return sorted(topic for topic in self._topics.metadata().topics if topic.startswith(tenant.prefix))
 
     def _described(self, names: Sequence[str]) -> list[Tenant]:
-        resources, describe = [_resource(name) for name in names], self._configs.describe_all
+        resources = [_resource(name) for name in names]
+        describe = self._configs.describe_all
         settings, states = (describe(resources), describe(resources, [USAGE])) if names else ({}, {})
-        existing = [one for one in resources if settings[one]]  # the others were deleted meanwhile
-        return [tenant_of(one.name, values_of(settings[one]), _usage(states[one])) for one in existing]
+        existing = [resource for resource in resources if settings[resource]]  # the others were deleted meanwhile
+        return [tenant_of(resource.name, values_of(settings[resource]), _usage(states[resource])) for resource in existing]
 
 
 def tenant_of(name: str, values: Mapping[str, str], usage: Usage | None = None) -> Tenant:
@@ -168,9 +172,9 @@ def user_name(text: str) -> str:
 
 def _changes(added: Collection[str], removed: Collection[str], limits: Values, defaults: Values) -> dict[str, str | None]:
     """Translate added and removed users, limits and defaults into changes of a tenant's settings."""
-    for kind, keys, known in (("limit", limits, LIMITS), ("default", defaults, DEFAULTS)):
-        if strangers := [key for key in keys if key not in known]:
-            raise InvalidInput(unknown(kind, strangers[0], known))
+    for kind, keys, allowed in (("limit", limits, LIMITS), ("default", defaults, DEFAULTS)):
+        if unknown_keys := [key for key in keys if key not in allowed]:
+            raise InvalidInput(unknown(kind, unknown_keys[0], allowed))
     if both := {*map(user_name, added)} & {*map(user_name, removed)}:
         raise InvalidInput(f"the user {min(both)!r} would be added and removed")
     return {

@@ -13,36 +13,36 @@ from .errors import InvalidInput
 
 def read_text(path: str | PathLike[str], *, bytes_max: int = FILE_BYTES_MAX, fallback: str | None = None) -> str:
     """Read a small text file, and decode it as `decode` does."""
-    with _explained():
+    with _translating_errors():
         return text.read_text(path, bytes_max=bytes_max, fallback=fallback)
 
 
 def decode(data: bytes, name: str) -> str:
     """Decode UTF-8, UTF-16 or UTF-32 to text, without a byte order mark, and with LF for each line end."""
-    with _explained():
+    with _translating_errors():
         return text.decode(data, name)
 
 
 def read_toml(path: str | PathLike[str]) -> dict[str, Any]:
     """Read and parse a small TOML file."""
-    with _explained():
+    with _translating_errors():
         return text.parse_toml(text.read_text(path), str(path))
 
 
 def lines(file: BinaryIO, name: str, *, bytes_max: int = LINE_BYTES_MAX, encoding: str | None = None) -> Iterator[str]:
     """Yield each line of a file or a pipe without its line end, as soon as it is complete. Blank lines are included."""
-    with _explained():
+    with _translating_errors():
         yield from text.lines(file, name, bytes_max=bytes_max, encoding=encoding)
 
 
 def byte_lines(file: BinaryIO, name: str, *, bytes_max: int = LINE_BYTES_MAX, encoding: str | None = None) -> Iterator[bytes]:
     """Yield each line of a file or a pipe as `lines` does, but as UTF-8 bytes. Bytes that are not UTF-8 stay as they are."""
-    with _explained():
+    with _translating_errors():
         yield from text.byte_lines(file, name, bytes_max=bytes_max, encoding=encoding)
 
 
 @contextmanager
-def _explained() -> Iterator[None]:
+def _translating_errors() -> Iterator[None]:
     """Translate a TextError into InvalidInput."""
     try:
         yield

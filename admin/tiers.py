@@ -34,12 +34,13 @@ class TopicTiers:
     @classmethod
     def of(cls, tiers: Iterable[Tier]) -> Self | None:
         """Sum up the states of a topic's partitions. Return None if there are none."""
-        if not (ones := list(tiers)):
+        states = list(tiers)
+        if not states:
             return None
-        sums = (sum(getattr(one, name) for one in ones) for name in ("local_bytes", "remote_bytes", "lag_bytes"))
+        sums = (sum(getattr(tier, name) for tier in states) for name in ("local_bytes", "remote_bytes", "lag_bytes"))
         local_bytes, remote_bytes, lag_bytes = sums
-        error = next(filter(None, (one.error for one in ones)), None)
-        return cls(local_bytes, remote_bytes, lag_bytes, max(one.lag_ms for one in ones), error)
+        error = next(filter(None, (tier.error for tier in states)), None)
+        return cls(local_bytes, remote_bytes, lag_bytes, max(tier.lag_ms for tier in states), error)
 
 
 def read_tiers(admin: Admin, topic: str) -> dict[int, Tier]:
@@ -47,11 +48,11 @@ def read_tiers(admin: Admin, topic: str) -> dict[int, Tier]:
 
     Partitions whose leader does not respond are missing. Raises AdminError.
     """
-    found = admin.transport.try_each(
+    by_node = admin.transport.try_each(
         admin.metadata(()).brokers, lambda node: admin.configs.state(Resource.topic(topic), STATE, node=node)
     )
-    leading = (one for ones in found.values() for one in ones or () if one["is_leader"])
-    return {one["partition"]: typed(Tier, one) for one in leading}
+    leading = (entry for entries in by_node.values() for entry in entries or () if entry["is_leader"])
+    return {entry["partition"]: typed(Tier, entry) for entry in leading}
 
 
 def lag_text(lag_bytes: int, lag_ms: int) -> str:
@@ -69,10 +70,12 @@ def store_problems(admin: Admin, nodes: Iterable[int]) -> tuple[dict[int, str], 
 
 def problems_in(states: Mapping[int, reports.Store]) -> tuple[dict[int, str], dict[int, str]]:
     """Extract the errors, and the warnings about an unused object store, from the nodes' reports. Both are by node."""
-    failures = {node: one["error"] for node, one in states.items() if one["error"]}
-    if all(one["state"] == "off" for one in states.values()):
+    failures = {node: report["error"] for node, report in states.items() if report["error"]}
+    if all(report["state"] == "off" for report in states.values()):
         return failures, {}
-    return failures, {node: UNUSED[one["state"]] for node, one in states.items() if one["state"] in UNUSED and not one["error"]}
+    return failures, {
+        node: UNUSED[report["state"]] for node, report in states.items() if report["state"] in UNUSED and not report["error"]
+    }
 
 
 def store_failures(admin: Admin, nodes: Iterable[int]) -> dict[int, str]:
@@ -85,8 +88,8 @@ def lost_replica_warnings(admin: Admin, nodes: Iterable[int]) -> list[str]:
 
     One node is asked, because each knows them all.
     """
-    found = node_states(admin, sorted(nodes)[:1], reports.LOST_REPLICAS.name).values()
-    names = [f"{topic} (it had {count})" for one in found for topic, count in one.items()]
+    by_node = node_states(admin, sorted(nodes)[:1], reports.LOST_REPLICAS.name).values()
+    names = [f"{topic} (it had {count})" for report in by_node for topic, count in report.items()]
     names.sort(key=lambda name: name.startswith("_"))
     advice = "Reassign their partitions, or delete their setting quorumlog.original.replicas to accept this"
     return [f"topics have lost replicas in a restore: {some_of(names)}. {advice}"] if names else []

@@ -50,8 +50,8 @@ class Tokens:
     def all(self) -> list[Token]:
         """Return the tokens that the user may describe."""
         return [
-            _token(one, [renewer.principal_name for renewer in one.renewers], one.expiry_timestamp, one.max_timestamp)
-            for one in self._request(ApiKey.DESCRIBE_DELEGATION_TOKEN, {"owners": None}).tokens
+            _token(entry, [renewer.principal_name for renewer in entry.renewers], entry.expiry_timestamp, entry.max_timestamp)
+            for entry in self._request(ApiKey.DESCRIBE_DELEGATION_TOKEN, {"owners": None}).tokens
         ]
 
     def create(self, *, owner: str | None = None, renewers: Iterable[str] = (), lifetime_ms: int | None = None) -> Token:
@@ -66,28 +66,28 @@ class Tokens:
             "renewers": [{"principal_type": USER, "principal_name": name} for name in names],
             "max_lifetime_ms": lifetime_ms or LONGEST,
         }
-        made = self._request(ApiKey.CREATE_DELEGATION_TOKEN, body, oldest=3 if owner else 1)
-        return _token(made, names, made.expiry_timestamp_ms, made.max_timestamp_ms)
+        response = self._request(ApiKey.CREATE_DELEGATION_TOKEN, body, oldest=3 if owner else 1)
+        return _token(response, names, response.expiry_timestamp_ms, response.max_timestamp_ms)
 
     def renew(self, token_id: str, period_ms: int | None = None) -> int:
         """Keep a token valid for a period from now on, by default the longest. Returns when it expires."""
-        body = {"hmac": self._code(token_id), "renew_period_ms": period_ms or LONGEST}
+        body = {"hmac": self._hmac_of(token_id), "renew_period_ms": period_ms or LONGEST}
         return int(self._request(ApiKey.RENEW_DELEGATION_TOKEN, body).expiry_timestamp_ms)
 
     def expire(self, token_id: str, *, validate_only: bool = False) -> None:
         """Revoke a token now."""
-        body = {"hmac": self._code(token_id), "expiry_time_period_ms": NOW}
+        body = {"hmac": self._hmac_of(token_id), "expiry_time_period_ms": NOW}
         if not validate_only:
             self._request(ApiKey.EXPIRE_DELEGATION_TOKEN, body)
 
-    def _code(self, token_id: str) -> bytes:
+    def _hmac_of(self, token_id: str) -> bytes:
         """Look up the HMAC of a token, by which requests identify it."""
-        found = {one.id: one.password for one in self.all()}
-        if token_id not in found:
-            raise NotFound(unknown("token", token_id, found))
-        if not found[token_id]:
+        passwords = {token.id: token.password for token in self.all()}
+        if token_id not in passwords:
+            raise NotFound(unknown("token", token_id, passwords))
+        if not passwords[token_id]:
             raise Refused(ErrorCode.delegation_token_owner_mismatch, MEANINGS[ErrorCode.delegation_token_owner_mismatch])
-        return base64.b64decode(found[token_id])
+        return base64.b64decode(passwords[token_id])
 
     def _request(self, api: ApiKey, body: Body, oldest: int = 1) -> Struct:
         try:
@@ -96,6 +96,7 @@ class Tokens:
             raise Refused(error.code, MEANINGS.get(error.code, error.message)) from None
 
 
-def _token(one: Struct, renewers: list[str], expires_ms: int, ends_ms: int) -> Token:
-    password, requester = base64.b64encode(one.hmac).decode(), getattr(one, "token_requester_principal_name", one.principal_name)
-    return Token(one.token_id, password, one.principal_name, requester, tuple(renewers), expires_ms, ends_ms)
+def _token(entry: Struct, renewers: list[str], expires_ms: int, ends_ms: int) -> Token:
+    password = base64.b64encode(entry.hmac).decode()
+    requester = getattr(entry, "token_requester_principal_name", entry.principal_name)
+    return Token(entry.token_id, password, entry.principal_name, requester, tuple(renewers), expires_ms, ends_ms)

@@ -83,7 +83,8 @@ class Topics:
 
     def describe(self, name: str) -> Topic:
         """Return the metadata of a topic. Raises NotFound, with a similar name if there is one."""
-        if (topic := self._awaited(name, lambda _: True, METADATA_LAG_S)) is None:
+        topic = self._awaited(name, lambda _: True, METADATA_LAG_S)
+        if topic is None:
             raise NotFound(unknown("topic", name, self.all()))
         return topic
 
@@ -95,15 +96,16 @@ class Topics:
         is_paged = self._transport.persist(lambda: self._transport.version_of(ApiKey.DESCRIBE_TOPIC_PARTITIONS)) is not None
         first, has_more = self._page(name, 0, limit) if is_paged else ((), False)
         if not first:
-            every = self.describe(name).partitions  # it also explains an error
-            return Head(every[:limit], len(every))
+            partitions = self.describe(name).partitions  # it also explains an error
+            return Head(partitions[:limit], len(partitions))
         # No response has the number of partitions, so it is searched for between the bounds `least` and `most`.
         # With limit 10 and 100 partitions: 80 exists, 648 does not, and bisection from 81 to 648 finds 100.
-        least, most = len(first), None if has_more else len(first)
+        least = len(first)
+        most = None if has_more else len(first)
         while most is None or least < most:
             number = least * SEARCH_FACTOR if most is None else (least + most) // 2
-            found, has_more = self._page(name, number, 1)
-            least, most = (number + 1, most if has_more else number + 1) if found else (least, number)
+            page, has_more = self._page(name, number, 1)
+            least, most = (number + 1, most if has_more else number + 1) if page else (least, number)
         return Head(first, least)
 
     def create(
@@ -140,13 +142,16 @@ class Topics:
         result = self._transport.persist(attempt)
         numbers = (getattr(result, field, CLUSTER_DEFAULT) for field in ("num_partitions", "replication_factor"))
         return Shape(
-            *(found if found > 0 else asked for found, asked in zip(numbers, (partitions, replication_factor), strict=True))
+            *(
+                reported if reported > 0 else requested
+                for reported, requested in zip(numbers, (partitions, replication_factor), strict=True)
+            )
         )
 
     def default_settings(self) -> dict[str, str | None]:
         """Return the settings that a new topic gets by default. It needs the permission to create topics, and creates none."""
         result = self._transport.persist(partial(self.request_creation, f"defaults-{uuid4()}", 1, 1, {}, validate_only=True))
-        return {one.name: one.value for one in getattr(result, "configs", None) or ()}
+        return {entry.name: entry.value for entry in getattr(result, "configs", None) or ()}
 
     def delete(self, name: str) -> None:
         """Delete a topic and all its records."""
@@ -176,17 +181,17 @@ class Topics:
     def delete_records(self, before: Mapping[TopicPartition, int]) -> dict[TopicPartition, int]:
         """Delete the records before an offset of each partition, or all with LATEST. Returns the new first offsets."""
 
-        def outcome(place: TopicPartition, one: Struct) -> int | AdminError:
-            if reason := UNDELETABLE.get(one.error_code):
-                return Refused(one.error_code, f"the records of {place.topic} cannot be deleted: {reason}")
-            if one.error_code == ErrorCode.offset_out_of_range:
-                return Refused(one.error_code, f"{place} has no offset {before[place]} yet")
-            return error_in(one, str(place)) or int(one.low_watermark)
+        def outcome(partition: TopicPartition, result: Struct) -> int | AdminError:
+            if reason := UNDELETABLE.get(result.error_code):
+                return Refused(result.error_code, f"the records of {partition.topic} cannot be deleted: {reason}")
+            if result.error_code == ErrorCode.offset_out_of_range:
+                return Refused(result.error_code, f"{partition} has no offset {before[partition]} yet")
+            return error_in(result, str(partition)) or int(result.low_watermark)
 
-        def send(node: Node, some: list[TopicPartition]) -> dict[TopicPartition, int | AdminError]:
-            topics = with_fields(some, lambda place: {"offset": before[place]})
+        def send(node: Node, pending: list[TopicPartition]) -> dict[TopicPartition, int | AdminError]:
+            topics = with_fields(pending, lambda partition: {"offset": before[partition]})
             response = self._transport.send(ApiKey.DELETE_RECORDS, {"topics": topics, "timeout_ms": TIMEOUT_MS}, node=node)
-            return {place: outcome(place, one) for place, one in by_place(response.topics).items()}
+            return {partition: outcome(partition, result) for partition, result in by_place(response.topics).items()}
 
         return self._transport.scatter(before, send, partial(leaders, self._transport))
 
@@ -197,17 +202,18 @@ class Topics:
         if self._transport.version_of(ApiKey.DESCRIBE_TOPIC_PARTITIONS) is None:
             return []
         topics = self._transport.request(ApiKey.DESCRIBE_TOPIC_PARTITIONS, body).topics
-        found = [one for topic in topics for one in checked(topic, f"topic {place.topic!r}").partitions]
-        return sorted(node for one in found for node in one.eligible_leader_replicas or one.last_known_elr or ())
+        entries = [entry for topic in topics for entry in checked(topic, f"topic {place.topic!r}").partitions]
+        return sorted(node for entry in entries for node in entry.eligible_leader_replicas or entry.last_known_elr or ())
 
     def wait_for_leaders(self, name: str, partitions: int = 1) -> Topic:
         """Wait until the topic has at least this many partitions and each has a leader, and return its metadata."""
 
         def is_led(topic: Topic) -> bool:
-            return len(topic.partitions) >= partitions and all(one.leader is not None for one in topic.partitions)
+            return len(topic.partitions) >= partitions and all(partition.leader is not None for partition in topic.partitions)
 
         timeout_s = self._transport.timeout_s
-        if (topic := self._awaited(name, is_led, timeout_s)) is None:
+        topic = self._awaited(name, is_led, timeout_s)
+        if topic is None:
             raise Unavailable(f"topic {name!r} has partitions without a leader after {timeout_s:g} s")
         return topic
 
@@ -219,28 +225,32 @@ class Topics:
         `timestamp_ms` can also be EARLIEST or LATEST, for the start or the end of the log. With `committed`, the log ends where
         the first open transaction begins.
         """
-        return self._list(places, timestamp_ms, lambda one: one.offset if one.offset >= 0 else None, committed=committed)
+        return self._list_offsets(
+            places, timestamp_ms, lambda result: result.offset if result.offset >= 0 else None, committed=committed
+        )
 
     def first_times(self, places: Iterable[TopicPartition]) -> dict[TopicPartition, int | None]:
         """Return the timestamp of the first record of each partition, and None if it has none."""
-        return self._list(places, 0, lambda one: one.timestamp if one.offset >= 0 else None)
+        return self._list_offsets(places, 0, lambda result: result.timestamp if result.offset >= 0 else None)
 
     def watermarks(self, places: Iterable[TopicPartition], *, committed: bool = False) -> dict[TopicPartition, Watermarks]:
         """Return the start offset and the end offset of each partition."""
         starts, errors = partly(lambda: self.offsets(places, EARLIEST))
-        ends, more = partly(lambda: self.offsets(starts, LATEST, committed=committed))
-        found = {place: Watermarks(starts[place] or 0, end or 0) for place, end in ends.items()}
-        if errors or more:
-            raise PartialFailure(found, errors | more)
-        return found
+        ends, end_errors = partly(lambda: self.offsets(starts, LATEST, committed=committed))
+        watermarks = {partition: Watermarks(starts[partition] or 0, end or 0) for partition, end in ends.items()}
+        if errors or end_errors:
+            raise PartialFailure(watermarks, errors | end_errors)
+        return watermarks
 
     def _page(self, name: str, first: int, limit: int) -> tuple[tuple[Partition, ...], bool]:
         """Return up to `limit` partitions from number `first` on, and whether more follow. A topic with an error has none."""
         cursor = {"topic_name": name, "partition_index": first}
         body = {"topics": [{"name": name}], "response_partition_limit": limit, "cursor": cursor}
         response = self._transport.request(ApiKey.DESCRIBE_TOPIC_PARTITIONS, body)
-        found = tuple(one for topic in response.topics if not topic.error_code for one in topic_in(topic).partitions)
-        return found, response.next_cursor is not None
+        partitions = tuple(
+            partition for topic in response.topics if not topic.error_code for partition in topic_in(topic).partitions
+        )
+        return partitions, response.next_cursor is not None
 
     def request_creation(
         self,
@@ -263,7 +273,9 @@ class Topics:
             return checked(self._transport.send(ApiKey.CREATE_TOPICS, body).topics[0], f"topic {name!r}")
         except Refused as error:
             if error.code is ErrorCode.invalid_config and KNOWN in error.message:
-                refuse_unknown("topic", configs, [one.strip() for one in error.message.partition(KNOWN)[2].split(",")])
+                refuse_unknown(
+                    "topic", configs, [known_name.strip() for known_name in error.message.partition(KNOWN)[2].split(",")]
+                )
             raise
 
     def _grow(self, name: str, count: int, *, validate_only: bool = False) -> Struct:
@@ -271,9 +283,9 @@ class Topics:
         body = {"topics": [topic], "timeout_ms": TIMEOUT_MS, "validate_only": validate_only}
         return checked(self._transport.send(ApiKey.CREATE_PARTITIONS, body).results[0], f"topic {name!r}")
 
-    def _list(
+    def _list_offsets(
         self,
-        places: Iterable[TopicPartition],
+        partitions: Iterable[TopicPartition],
         timestamp_ms: int,
         value: Callable[[Struct], int | None],
         *,
@@ -281,13 +293,16 @@ class Topics:
     ) -> dict[TopicPartition, int | None]:
         """Send ListOffsets for a timestamp to the leaders, and return what `value` extracts from each partition's result."""
 
-        def send(node: Node, some: list[TopicPartition]) -> dict[TopicPartition, int | AdminError | None]:
-            topics = with_fields(some, lambda _: {"timestamp": timestamp_ms})
+        def send(node: Node, pending: list[TopicPartition]) -> dict[TopicPartition, int | AdminError | None]:
+            topics = with_fields(pending, lambda _: {"timestamp": timestamp_ms})
             body = {"replica_id": -1, "isolation_level": int(committed), "topics": topics}
             response = self._transport.send(ApiKey.LIST_OFFSETS, body, node=node, versions=range(2, 10))
-            return {place: error_in(one, str(place)) or value(one) for place, one in by_place(response.topics).items()}
+            return {
+                partition: error_in(result, str(partition)) or value(result)
+                for partition, result in by_place(response.topics).items()
+            }
 
-        return self._transport.scatter(places, send, partial(leaders, self._transport))
+        return self._transport.scatter(partitions, send, partial(leaders, self._transport))
 
     def _awaited(self, name: str, is_ready: Callable[[Topic], bool], timeout_s: float) -> Topic | None:
         """Wait until the topic exists and is ready, and return it. Return None after the timeout."""

@@ -87,74 +87,83 @@ class Transactions:
 
         def attempt() -> list[Listing]:
             return [
-                Listing(one.transactional_id, one.producer_id, one.transaction_state, node)
+                Listing(entry.transactional_id, entry.producer_id, entry.transaction_state, node)
                 for node in read_metadata(self._transport, ()).brokers
-                for one in checked(send(node=node)).transaction_states
+                for entry in checked(send(node=node)).transaction_states
             ]
 
-        return sorted(self._transport.persist(attempt), key=lambda one: one.transactional_id)
+        return sorted(self._transport.persist(attempt), key=lambda listing: listing.transactional_id)
 
     def describe(self, transactional_id: str) -> Transaction:
         """Return the transaction state of one transactional id. Raises NotFound."""
-        found, errors = partly(lambda: self.describe_each([transactional_id]))
+        transactions, errors = partly(lambda: self.describe_each([transactional_id]))
         if error := errors.get(transactional_id):
             if error.code is ErrorCode.transactional_id_not_found:
                 raise NotFound(unknown("transactional id", transactional_id, ()))
             raise error
-        return found[transactional_id]
+        return transactions[transactional_id]
 
     def describe_each(self, transactional_ids: Iterable[str]) -> dict[str, Transaction]:
         """Return the transaction state of each of several transactional ids."""
 
         def send(node: Node, ids: list[str]) -> dict[str, Transaction | AdminError]:
-            found = self._transport.send(ApiKey.DESCRIBE_TRANSACTIONS, {"transactional_ids": ids}, node=node).transaction_states
+            entries = self._transport.send(ApiKey.DESCRIBE_TRANSACTIONS, {"transactional_ids": ids}, node=node).transaction_states
             return {
-                one.transactional_id: error_in(one, f"transactional id {one.transactional_id!r}") or _transaction(one, node)
-                for one in found
+                entry.transactional_id: error_in(entry, f"transactional id {entry.transactional_id!r}")
+                or _transaction(entry, node)
+                for entry in entries
             }
 
         return self._transport.scatter(transactional_ids, send, partial(self._transport.coordinators, kind=TRANSACTION))
 
     def producers(self, places: Iterable[TopicPartition]) -> list[Producer]:
         """Return the producers that the leaders of these partitions know."""
-        return [one for found in self.producers_by_place(places).values() for one in found]
+        return [producer for producers in self.producers_by_place(places).values() for producer in producers]
 
     def producers_by_place(self, places: Iterable[TopicPartition]) -> dict[TopicPartition, list[Producer]]:
         """Return the producers that each partition's leader knows, by partition."""
 
-        def send(node: Node, some: list[TopicPartition]) -> dict[TopicPartition, list[Producer] | AdminError]:
-            topics = [{"name": name, "partition_indexes": numbers} for name, numbers in by_topic(some).items()]
+        def send(node: Node, pending: list[TopicPartition]) -> dict[TopicPartition, list[Producer] | AdminError]:
+            topics = [{"name": name, "partition_indexes": numbers} for name, numbers in by_topic(pending).items()]
             response = self._transport.send(ApiKey.DESCRIBE_PRODUCERS, {"topics": topics}, node=node)
             return {
-                place: error_in(found, str(place)) or [_producer(place, one) for one in found.active_producers]
-                for place, found in by_place(response.topics).items()
+                partition: error_in(result, str(partition)) or [_producer(partition, entry) for entry in result.active_producers]
+                for partition, result in by_place(response.topics).items()
             }
 
         return self._transport.scatter(sorted(places), send, partial(leaders, self._transport))
 
     def open_on(self, places: Iterable[TopicPartition]) -> list[Producer]:
         """Return the producers that have an open transaction on these partitions."""
-        return [one for one in self.producers(places) if one.start_offset is not None]
+        return [producer for producer in self.producers(places) if producer.start_offset is not None]
 
     def hanging(self, places: Iterable[TopicPartition], idle_ms: int) -> list[Producer]:
         """Return the producers with a hanging transaction on these partitions.
 
         Such a transaction is open, has been idle for `idle_ms`, and does not include the partition according to its coordinator.
         """
-        idle = [one for one in self.open_on(places) if 1000 * seconds_since(one.last_ms) >= idle_ms]
+        idle = [producer for producer in self.open_on(places) if 1000 * seconds_since(producer.last_ms) >= idle_ms]
         owners = self.owners(idle)
-        return [one for one in idle if one not in owners]
+        return [producer for producer in idle if producer not in owners]
 
     def owners(self, producers: Sequence[Producer]) -> dict[Producer, str]:
         """Return the transactional id of each producer whose coordinator lists the partition in its transaction."""
-        listed = self.all(producer_ids={one.producer_id for one in producers}) if producers else []
-        described = self.describe_each(one.transactional_id for one in listed).values()
-        known = {(one.producer_id, place): one.transactional_id for one in described for place in one.partitions}
-        return {one: known[one.producer_id, one.place] for one in producers if (one.producer_id, one.place) in known}
+        listed = self.all(producer_ids={producer.producer_id for producer in producers}) if producers else []
+        described = self.describe_each(listing.transactional_id for listing in listed).values()
+        ids = {
+            (transaction.producer_id, partition): transaction.transactional_id
+            for transaction in described
+            for partition in transaction.partitions
+        }
+        return {
+            producer: ids[producer.producer_id, producer.place]
+            for producer in producers
+            if (producer.producer_id, producer.place) in ids
+        }
 
     def abort(self, place: TopicPartition, start_offset: int, *, validate_only: bool = False) -> Producer:
         """Abort the transaction that starts at an offset, on this partition only. Returns its producer."""
-        producer = next((one for one in self.open_on([place]) if one.start_offset == start_offset), None)
+        producer = next((candidate for candidate in self.open_on([place]) if candidate.start_offset == start_offset), None)
         if producer is None:
             raise NotFound(f"no transaction that begins at offset {start_offset} is open on {place}")
         if validate_only:
@@ -169,7 +178,7 @@ class Transactions:
 
         def send(node: Node, _: list[TopicPartition]) -> dict[TopicPartition, AdminError | None]:
             (result,) = self._transport.send(ApiKey.WRITE_TXN_MARKERS, {"markers": [marker]}, node=node).markers
-            return {place: error_in(one, str(place)) for place, one in by_place(result.topics).items()}
+            return {partition: error_in(entry, str(partition)) for partition, entry in by_place(result.topics).items()}
 
         self._transport.scatter([place], send, partial(leaders, self._transport))
         return producer
@@ -195,20 +204,20 @@ def seconds_since(timestamp_ms: int) -> int:
     return max(0, int(time.time() - timestamp_ms / 1000)) if timestamp_ms >= 0 else 0
 
 
-def _transaction(one: Struct, coordinator: Node) -> Transaction:
+def _transaction(entry: Struct, coordinator: Node) -> Transaction:
     return Transaction(
-        one.transactional_id,
-        one.transaction_state,
-        one.producer_id,
-        one.producer_epoch,
+        entry.transactional_id,
+        entry.transaction_state,
+        entry.producer_id,
+        entry.producer_epoch,
         coordinator,
-        one.transaction_timeout_ms,
-        one.transaction_start_time_ms,
-        tuple(sorted(TopicPartition(topic.topic, number) for topic in one.topics for number in topic.partitions)),
+        entry.transaction_timeout_ms,
+        entry.transaction_start_time_ms,
+        tuple(sorted(TopicPartition(topic.topic, number) for topic in entry.topics for number in topic.partitions)),
     )
 
 
-def _producer(place: TopicPartition, one: Struct) -> Producer:
-    start = one.current_txn_start_offset if one.current_txn_start_offset >= 0 else None
-    epoch = max(0, one.coordinator_epoch)
-    return Producer(place, one.producer_id, one.producer_epoch, epoch, one.last_sequence, one.last_timestamp, start)
+def _producer(partition: TopicPartition, entry: Struct) -> Producer:
+    start = entry.current_txn_start_offset if entry.current_txn_start_offset >= 0 else None
+    epoch = max(0, entry.coordinator_epoch)
+    return Producer(partition, entry.producer_id, entry.producer_epoch, epoch, entry.last_sequence, entry.last_timestamp, start)

@@ -165,10 +165,10 @@ class Transport:
                 if not results:
                     raise
                 errors = {key: errors.get(key, error) for key in ordered if key not in results}
-        found = {key: results[key] for key in ordered if key in results}
+        succeeded = {key: results[key] for key in ordered if key in results}
         if errors:
-            raise PartialFailure(found, errors)
-        return found
+            raise PartialFailure(succeeded, errors)
+        return succeeded
 
     def at_each(self, nodes: Iterable[int], attempt: Callable[[int], Value]) -> dict[int, Value]:
         """Run an attempt at each of these nodes, with retries, and return the results by node. Raises PartialFailure."""
@@ -179,8 +179,10 @@ class Transport:
 
         Raises PartialFailure.
         """
-        found: dict[str, Value] = self.scatter([key], lambda node, _: {key: attempt(node)}, partial(self.coordinators, kind=kind))
-        return found[key]
+        results: dict[str, Value] = self.scatter(
+            [key], lambda node, _: {key: attempt(node)}, partial(self.coordinators, kind=kind)
+        )
+        return results[key]
 
     def try_each(self, nodes: Iterable[int], attempt: Callable[[int], Value]) -> dict[int, Value]:
         """Run an attempt once at each node, and return the results by node.
@@ -196,18 +198,18 @@ class Transport:
                     raise
                 return {}
 
-        return {node: value for found in in_parallel(once, list(nodes)) for node, value in found.items()}
+        return {node: value for results in in_parallel(once, list(nodes)) for node, value in results.items()}
 
     def coordinators(self, keys: Sequence[str], kind: int = GROUP) -> dict[str, Node | AdminError]:
         """Look up the coordinator of each group or transactional id. Usable as `locate` for `scatter`."""
         if (self.version_of(ApiKey.FIND_COORDINATOR) or 0) >= 4:
-            found = self.send(ApiKey.FIND_COORDINATOR, {"key_type": kind, "coordinator_keys": keys}).coordinators
-            by_key = {one.key: one for one in found}
+            entries = self.send(ApiKey.FIND_COORDINATOR, {"key_type": kind, "coordinator_keys": keys}).coordinators
+            by_key = {entry.key: entry for entry in entries}
         else:
             by_key = {key: self.send(ApiKey.FIND_COORDINATOR, {"key_type": kind, "key": key}) for key in keys}
-        self.learn(one for one in by_key.values() if not one.error_code)
+        self.learn(entry for entry in by_key.values() if not entry.error_code)
         name = "group" if kind == GROUP else "transactional id"
-        return {key: error_in(one, f"{name} {key!r}") or one.node_id for key, one in by_key.items()}
+        return {key: error_in(entry, f"{name} {key!r}") or entry.node_id for key, entry in by_key.items()}
 
     # --- addresses and connections
 
@@ -239,7 +241,8 @@ class Transport:
         This is for a caller that gets only errors from the current one. A user who may not describe the quorum sees no other sign
         of a lost quorum.
         """
-        addresses, present = list(dict.fromkeys(self._known_addresses())), self.contact().address
+        addresses = list(dict.fromkeys(self._known_addresses()))
+        present = self.contact().address
         after = addresses.index(present) + 1 if present in addresses else 0
         self._contact = make_contact(addresses[after:] + addresses[:after], self._examine)
 
@@ -249,7 +252,7 @@ class Transport:
 
     def learn(self, brokers: Iterable[Struct]) -> None:
         """Keep the addresses of the brokers that a response names."""
-        self.learn_addresses({one.node_id: join_address(one.host, one.port) for one in brokers})
+        self.learn_addresses({broker.node_id: join_address(broker.host, broker.port) for broker in brokers})
 
     def responds(self, address: str, timeout_s: float) -> bool:
         """Return whether a node accepts this client at the address now."""
@@ -276,17 +279,18 @@ class Transport:
         """Return the controller of a cluster without a metadata quorum (ZooKeeper), or None while it has none."""
         response = self.send(ApiKey.METADATA, {"topics": []}, versions=range(1, 100))
         self.learn(response.brokers)
-        return next((one.node_id for one in response.brokers if one.node_id == response.controller_id), None)
+        return next((broker.node_id for broker in response.brokers if broker.node_id == response.controller_id), None)
 
     def _address_of(self, node: int) -> str:
-        if (address := self._addresses.get(node)) is not None:
+        address = self._addresses.get(node)
+        if address is not None:
             return address
         brokers = self.send(ApiKey.METADATA, {"topics": []}, versions=range(1, 100)).brokers
         self.learn(brokers)
-        for one in brokers:
-            if one.node_id == node:
-                return join_address(one.host, one.port)
-        in_service = ", ".join(map(str, sorted(one.node_id for one in brokers)))
+        for broker in brokers:
+            if broker.node_id == node:
+                return join_address(broker.host, broker.port)
+        in_service = ", ".join(map(str, sorted(broker.node_id for broker in brokers)))
         raise NotFound(f"broker {node} is not in service; in service are {in_service}")
 
     @contextmanager
@@ -345,8 +349,8 @@ def _outcomes(
         except AdminError as error:
             return dict.fromkeys(by_node[node], error)
 
-    for some in in_parallel(send_to, list(by_node)):
-        outcomes |= some
+    for node_outcomes in in_parallel(send_to, list(by_node)):
+        outcomes |= node_outcomes
     return {key: outcomes[key] if key in outcomes else AdminError(f"the response lacks {key}") for key in keys}
 
 

@@ -19,23 +19,26 @@ LARGEST = 2**63 - 1  # in Kafka's protocol
 
 def duration_ms(text: str) -> int:
     """Parse a duration such as 500ms, 90s, 15m, 1.5h or 7d into milliseconds. Units are in lower case: M could mean months."""
-    if (found := _quantity(text, MILLISECONDS)) is None:
+    milliseconds = _quantity(text, MILLISECONDS)
+    if milliseconds is None:
         raise InvalidInput(f"{text!r} is no duration such as 90m, 12h or 7d")
-    return found
+    return milliseconds
 
 
 def size_bytes(text: str) -> int:
     """Parse a size such as 500000, 10MB or 1.5GiB into bytes."""
-    if (found := _quantity(text.lower(), BYTES)) is None:
+    size = _quantity(text.lower(), BYTES)
+    if size is None:
         raise InvalidInput(f"{text!r} is no size such as 500000, 10MB or 4MiB")
-    return found
+    return size
 
 
 def bytes_per_s(text: str) -> int:
     """Parse a rate such as 500000, 10MB/s or 4MiB into bytes per second. It must be at least 1."""
-    if not (found := _quantity(text.lower().strip().removesuffix("/s"), BYTES)):
+    rate = _quantity(text.lower().strip().removesuffix("/s"), BYTES)
+    if not rate:
         raise InvalidInput(f"{text!r} is no rate such as 500000, 10MB/s or 4MiB/s; the least is 1 byte a second")
-    return found
+    return rate
 
 
 def setting_value(name: str, text: str) -> str:
@@ -43,17 +46,18 @@ def setting_value(name: str, text: str) -> str:
 
     Any other text stays as it is.
     """
-    words, given = name.split("."), text.strip()
+    words = name.split(".")
+    given = text.strip()
     if name.endswith(".throttled.rate") or ("bytes" in words and "second" in words):
-        found = _quantity(given.lower().removesuffix("/s"), BYTES)
+        number = _quantity(given.lower().removesuffix("/s"), BYTES)
     elif "bytes" in words or name.endswith("buffer.size"):
-        found = _quantity(given.lower(), BYTES)
+        number = _quantity(given.lower(), BYTES)
     elif unit := next((TIME_WORDS[word] for word in words if word in TIME_WORDS), None):
         ms = _quantity(given, MILLISECONDS)
-        found = None if ms is None or ms % unit else ms // unit
+        number = None if ms is None or ms % unit else ms // unit
     else:
-        found = None
-    return text if found is None or given.isdecimal() else str(found)
+        number = None
+    return text if number is None or given.isdecimal() else str(number)
 
 
 def size_text(size: float | None) -> str:
@@ -86,5 +90,5 @@ def _quantity(text: str, units: Mapping[str, int]) -> int | None:
     if match is None or match[3] not in units or (match[2] and units[match[3]] == 1):
         return None
     whole, fraction, unit = match.groups("")
-    found: int = int(whole + fraction) * units[unit] // 10 ** len(fraction)
-    return found if found <= LARGEST else None
+    quantity: int = int(whole + fraction) * units[unit] // 10 ** len(fraction)
+    return quantity if quantity <= LARGEST else None

@@ -31,7 +31,9 @@ class Users:
     def all(self) -> dict[str, list[str]]:
         """Return the SCRAM mechanisms of each user, in the order of the user names."""
         results = self._results(ApiKey.DESCRIBE_USER_SCRAM_CREDENTIALS, {"users": None})
-        return dict(sorted((one.user, [NAMES.get(info.mechanism, "?") for info in one.credential_infos]) for one in results))
+        return dict(
+            sorted((result.user, [NAMES.get(info.mechanism, "?") for info in result.credential_infos]) for result in results)
+        )
 
     def create(self, name: str, password: str, *, mechanisms: Iterable[str] = (), replace: bool = False) -> None:
         """Create a user with a password for these mechanisms, or for all.
@@ -39,36 +41,40 @@ class Users:
         With `replace`, the user must exist, and its old password stops working for every mechanism.
         """
         wanted = list(dict.fromkeys(mechanisms)) or list(MECHANISMS)
-        if strange := [mechanism for mechanism in wanted if mechanism not in MECHANISMS]:
-            raise InvalidInput(unknown("mechanism", strange[0], MECHANISMS))
+        if unknown_mechanisms := [mechanism for mechanism in wanted if mechanism not in MECHANISMS]:
+            raise InvalidInput(unknown("mechanism", unknown_mechanisms[0], MECHANISMS))
         if not password:
             raise InvalidInput("the password is empty")
-        held = self.check_create(name, replace=replace)
-        self._alter(name, [one for one in held if one not in wanted], [_credential(name, password, one) for one in wanted])
+        existing = self.check_create(name, replace=replace)
+        self._alter(
+            name,
+            [mechanism for mechanism in existing if mechanism not in wanted],
+            [_credential(name, password, mechanism) for mechanism in wanted],
+        )
 
     def check_create(self, name: str, *, replace: bool = False) -> list[str]:
         """Check that `create` would accept this name, and return the user's present mechanisms. Nothing is changed."""
-        held = self.all().get(name, [])
-        if held and not replace:
+        existing = self.all().get(name, [])
+        if existing and not replace:
             raise InvalidInput(f"the user {name!r} exists already; --replace changes its password")
-        if replace and not held:
+        if replace and not existing:
             raise NotFound(f"the user {name!r} does not exist; create it without --replace")
-        return held
+        return existing
 
     def delete(self, name: str, *, validate_only: bool = False) -> None:
         """Delete the credentials of a user. Its ACLs and quotas stay."""
-        found = self.all()
-        if name not in found:
-            raise NotFound(unknown("user", name, found))
+        users = self.all()
+        if name not in users:
+            raise NotFound(unknown("user", name, users))
         if not validate_only:
-            self._alter(name, found[name], [])
+            self._alter(name, users[name], [])
 
     def _alter(self, name: str, deleted: list[str], upsertions: list[Body]) -> None:
         """Delete and set the credentials of one user, in one request if the server allows it.
 
         A node makes all changes of one request, or none. Apache Kafka allows only one change of a user in a request.
         """
-        deletions = [{"name": name, "mechanism": MECHANISMS[one]} for one in deleted if one in MECHANISMS]
+        deletions = [{"name": name, "mechanism": MECHANISMS[mechanism]} for mechanism in deleted if mechanism in MECHANISMS]
         api = ApiKey.ALTER_USER_SCRAM_CREDENTIALS
         try:
             self._results(api, {"deletions": deletions, "upsertions": upsertions})
@@ -84,7 +90,7 @@ class Users:
         """Send a request with retries, and return its result for each user. Raises Refused if one has an error."""
 
         def attempt() -> list[Struct]:
-            return [checked(one, f"user {one.user!r}") for one in checked(self._transport.send(api, body)).results]
+            return [checked(result, f"user {result.user!r}") for result in checked(self._transport.send(api, body)).results]
 
         try:
             return self._transport.persist(attempt)

@@ -24,5 +24,6 @@ class Standstill:
         """Record the current progress, and return whether it has been the same for longer than the limit."""
         now_s = time.monotonic()
         if progress != self._progress:
-            self._progress, self._since_s = progress, now_s
+            self._progress = progress
+            self._since_s = now_s
         return self._limit_s is not None and now_s - self._since_s > self._limit_s

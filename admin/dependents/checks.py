@@ -37,9 +37,10 @@ class Checks:
     """The checks that find the dependents of one removal. They may run at the same time."""
 
     def __init__(self, admin: Admin, removal: Removal) -> None:
-        self._admin, self._removal = admin, removal
-        self._lock = threading.Lock()  # of _known
-        self._known: Permissions | None = None
+        self._admin = admin
+        self._removal = removal
+        self._lock = threading.Lock()  # of _cached_permissions
+        self._cached_permissions: Permissions | None = None
 
     def needed(self) -> dict[str, Check]:
         """Return the checks that this removal needs, by the kind of dependent.
@@ -67,47 +68,58 @@ class Checks:
         """Yield a sentence for each way in which the removal affects a push subscription."""
         removal = self._removal
         names, is_all = self._names(Kind.SUBSCRIPTION) if removal.topics or removal.revokes else (removal.groups, True)
-        found, errors = read_subscriptions(self._admin, names)
-        for one in found.values():
-            if one.topic in removal.topics:
-                yield f"subscription {one.name!r} pushes the topic {one.topic!r}"
-            if one.name in removal.groups and one.name != removal.owner:
-                yield f"subscription {one.name!r} keeps its position in the group {one.name!r}"
+        subscriptions, errors = read_subscriptions(self._admin, names)
+        for subscription in subscriptions.values():
+            if subscription.topic in removal.topics:
+                yield f"subscription {subscription.name!r} pushes the topic {subscription.topic!r}"
+            if subscription.name in removal.groups and subscription.name != removal.owner:
+                yield f"subscription {subscription.name!r} keeps its position in the group {subscription.name!r}"
             if removal.revokes:
-                yield from self._revoked_from(one)
+                yield from self._revoked_from(subscription)
         _require_all(errors, is_all=is_all)
 
-    def _revoked_from(self, one: Subscription) -> Iterator[str]:
+    def _revoked_from(self, subscription: Subscription) -> Iterator[str]:
         """Yield sentences about the permissions that a subscription's owner or gateway loses."""
-        if one.principal in [f"User:{user}" for user in self._removal.users]:
-            yield f"subscription {one.name!r} belongs to {one.principal}"
+        if subscription.principal in [f"User:{user}" for user in self._removal.users]:
+            yield f"subscription {subscription.name!r} belongs to {subscription.principal}"
             return
-        permissions, needs = self._permissions(), _reading(one.topic, one.name)
+        permissions = self._permissions()
+        needs = _reading(subscription.topic, subscription.name)
         if self._removal.logins:
             pass  # the permissions of its owner stay
-        elif one.owner and one.principal:
-            if any(permissions.loses(one.principal, one.owner.split()[1], need) for need in needs):
-                yield f"subscription {one.name!r} stops: its owner {one.principal} loses READ for its topic or its group"
+        elif subscription.owner and subscription.principal:
+            if any(permissions.loses(subscription.principal, subscription.owner.split()[1], need) for need in needs):
+                yield (
+                    f"subscription {subscription.name!r} stops: its owner {subscription.principal} "
+                    "loses READ for its topic or its group"
+                )
                 return
         elif losers := permissions.losers(needs[0]):
-            yield f"subscription {one.name!r} has no owner: taking {one.topic!r} from {some_of(losers)} does not stop it"
+            yield (
+                f"subscription {subscription.name!r} has no owner: "
+                f"taking {subscription.topic!r} from {some_of(losers)} does not stop it"
+            )
         if losers := permissions.losers(OF_GATEWAYS, *needs, having=OF_GATEWAYS):
-            yield f"subscription {one.name!r} stops if its gateway relies on the permissions of {some_of(losers)}"
+            yield f"subscription {subscription.name!r} stops if its gateway relies on the permissions of {some_of(losers)}"
 
     def _queues(self) -> Iterator[str]:
         """Yield a sentence for each affected queue, and for each share group that loses its dead-letter topic."""
         removal = self._removal
         named = {*removal.topics, *removal.groups}
-        others, is_all = (
-            self._names(Kind.GROUP) if removal.revokes or any(map(self._takes_letters, removal.topics)) else ((), True)
+        listed, is_all = (
+            self._names(Kind.GROUP) if removal.revokes or any(map(self._takes_dead_letters, removal.topics)) else ((), True)
         )
-        found, errors = partly(lambda: self._admin.configs.describe_all(map(Resource.group, {*named, *others}), OF_QUEUES))
-        for (_, name), settings in sorted(found.items()):
+        described, errors = partly(lambda: self._admin.configs.describe_all(map(Resource.group, {*named, *listed}), OF_QUEUES))
+        for (_, name), settings in sorted(described.items()):
             if name == removal.owner:
                 continue
             values = values_of(settings)
-            if (letters := values.get(DEAD_LETTER_TOPIC)) in removal.topics:
-                yield f"{'queue' if is_queue(values) else 'share group'} {name!r} writes its dead-letter records to {letters!r}"
+            dead_letter_topic = values.get(DEAD_LETTER_TOPIC)
+            if dead_letter_topic in removal.topics:
+                yield (
+                    f"{'queue' if is_queue(values) else 'share group'} {name!r} "
+                    f"writes its dead-letter records to {dead_letter_topic!r}"
+                )
             if not is_queue(values):
                 continue
             if name in named:
@@ -118,7 +130,7 @@ class Checks:
                 yield f"queue {name!r} may lose workers or producers: those of {some_of(losers)}"
         _require_all(errors, is_all=is_all)
 
-    def _takes_letters(self, topic: str) -> bool:
+    def _takes_dead_letters(self, topic: str) -> bool:
         """Return whether a topic accepts dead-letter records. It is assumed to if the user may not see its settings."""
         settings = if_permitted(lambda: self._admin.configs.of_topic(topic))
         return settings is None or settings.get(TAKES_DEAD_LETTERS, "").lower() == "true"
@@ -136,7 +148,7 @@ class Checks:
                 if not status.synced_ms_ago:
                     raise Unavailable(f"no node reports the mirror {name!r}")
                 yield from (
-                    f"mirror {name!r} copies into the topic {one!r}" for one in self._removal.topics if one in status.topics
+                    f"mirror {name!r} copies into the topic {topic!r}" for topic in self._removal.topics if topic in status.topics
                 )
 
     def _captures(self) -> Iterator[str]:
@@ -144,25 +156,28 @@ class Checks:
 
         The cluster knows a capture only by the topic of its positions.
         """
-        removal, topics = self._removal, sorted(self._admin.metadata().topics)
-        for positions in (one for one in topics if one.startswith(CAPTURE_PREFIX)):
+        removal = self._removal
+        topics = sorted(self._admin.metadata().topics)
+        for positions in (topic for topic in topics if topic.startswith(CAPTURE_PREFIX)):
             name = positions.removeprefix(CAPTURE_PREFIX)
             if positions in removal.topics:
                 yield f"capture {name!r} keeps its position in the topic {positions!r}"
-            for one in (*removal.topics, *removal.subjects):
-                if one.startswith(f"{name}."):
-                    yield f"capture {name!r} probably writes to {one!r}, which has its prefix"
+            for target in (*removal.topics, *removal.subjects):
+                if target.startswith(f"{name}."):
+                    yield f"capture {name!r} probably writes to {target!r}, which has its prefix"
             if removal.revokes:
-                writing = [(Operation.WRITE, ResourceType.TOPIC, one) for one in topics if one.startswith(f"{name}.")]
-                own = (Operation.WRITE, ResourceType.TOPIC, positions)
-                more = (
+                writing = [(Operation.WRITE, ResourceType.TOPIC, topic) for topic in topics if topic.startswith(f"{name}.")]
+                writes_positions = (Operation.WRITE, ResourceType.TOPIC, positions)
+                further_needs = (
                     (Operation.READ, ResourceType.TOPIC, positions),
                     (Operation.WRITE, ResourceType.TRANSACTIONAL_ID, positions),
                 )
-                if losers := self._permissions().losers(own, *more, *writing, having=own):
+                if losers := self._permissions().losers(writes_positions, *further_needs, *writing, having=writes_positions):
                     yield f"capture {name!r} stops if it relies on the permissions of {some_of(losers)}"
         # A listing omits hidden topics silently, but a request by name is refused.
-        for prefix in {one.partition(".")[0] for one in removal.topics if "." in one} | ({""} if removal.revokes else set()):
+        for prefix in {topic.partition(".")[0] for topic in removal.topics if "." in topic} | (
+            {""} if removal.revokes else set()
+        ):
             self._admin.topics.find(CAPTURE_PREFIX + prefix)
 
     def _validating_topics(self) -> Iterator[str]:
@@ -179,44 +194,47 @@ class Checks:
 
     def _tenants(self) -> Iterator[str]:
         """Yield a sentence for each removed name, user or ACL that concerns a tenant."""
-        removal, tenants = self._removal, self._read_tenants()
+        removal = self._removal
+        tenants = self._read_tenants()
         for name in (*removal.topics, *removal.groups, *removal.subjects):
             if owner := tenants.owner(name):
                 yield f"tenant {owner.name!r} owns {name!r}"
         for user in (*removal.users, *removal.logins):
-            if own := tenants.by_user.get(user):
-                yield f"tenant {own.name!r} has {user!r} as {'its only user' if len(own.users) == 1 else 'a user'}"
+            if tenant := tenants.by_user.get(user):
+                yield f"tenant {tenant.name!r} has {user!r} as {'its only user' if len(tenant.users) == 1 else 'a user'}"
         for acl in removal.acls:
             reading = (Operation.READ, acl.resource_type, acl.resource_name)
-            if (own := tenant_of(tenants, acl.principal)) and self._permissions().loses(acl.principal, acl.host, reading):
-                yield f"tenant {own.name!r} loses the shared topic {acl.resource_name!r} for {acl.principal}"
+            tenant = tenant_of(tenants, acl.principal)
+            if tenant and self._permissions().loses(acl.principal, acl.host, reading):
+                yield f"tenant {tenant.name!r} loses the shared topic {acl.resource_name!r} for {acl.principal}"
 
     def _names(self, kind: Kind) -> tuple[Collection[str], bool]:
         """Return the names of the resources of a kind that have settings, and whether that list is complete.
 
         If the user may not list them, the visible share groups are returned instead.
         """
-        if (listed := if_permitted(lambda: self._admin.configs.resources(kind))) is not None:
-            return [one.name for one in listed], True
-        return [one.id for one in self._admin.groups.all().values() if one.type == SHARE], False
+        listed = if_permitted(lambda: self._admin.configs.resources(kind))
+        if listed is not None:
+            return [resource.name for resource in listed], True
+        return [listing.id for listing in self._admin.groups.all().values() if listing.type == SHARE], False
 
     def _read_tenants(self) -> Tenants:
         try:
-            found = self._admin.tenants.all() if self._admin.features.is_quorumlog() else []
+            tenants = self._admin.tenants.all() if self._admin.features.is_quorumlog() else []
         except AdminError as error:
             if error.code is not ErrorCode.invalid_request:  # of a version without tenants
                 raise
-            found = []
-        return Tenants(Tenant(one.name, one.prefix, tuple(one.users)) for one in found)
+            tenants = []
+        return Tenants(Tenant(tenant.name, tenant.prefix, tuple(tenant.users)) for tenant in tenants)
 
     def _permissions(self) -> Permissions:
         """Return the permissions before and after the removal. They are read from the cluster once."""
         with self._lock:
-            if self._known is None:
+            if self._cached_permissions is None:
                 policy = read_policy(self._admin) or AccessPolicy(is_enforced=True)
                 acls = self._admin.acls.describe() if policy.is_enforced else []
-                self._known = Permissions(self._removal, policy, acls, self._read_tenants())
-            return self._known
+                self._cached_permissions = Permissions(self._removal, policy, acls, self._read_tenants())
+            return self._cached_permissions
 
 
 def _reading(topic: str, group: str) -> tuple[Need, Need]:

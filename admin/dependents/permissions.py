@@ -20,15 +20,18 @@ class Permissions:
     """Compares what principals may do before and after a removal."""
 
     def __init__(self, removal: Removal, policy: AccessPolicy, acls: Sequence[Acl], tenants: Tenants) -> None:
-        self._policy, self._acls = policy, acls
+        self._policy = policy
+        self._acls = acls
         self._deleted = {f"User:{user}" for user in (*removal.users, *removal.logins)}
-        self._old, self._new = tenants, _changed(tenants, removal.tenant) if removal.tenant else tenants
-        self._old_rules, self._new_rules = Rules(acls), Rules({*acls, *removal.new_acls} - {*removal.acls})
+        self._old = tenants
+        self._new = _changed(tenants, removal.tenant) if removal.tenant else tenants
+        self._old_rules = Rules(acls)
+        self._new_rules = Rules({*acls, *removal.new_acls} - {*removal.acls})
         self._moved = {f"User:{user}" for user in self._old.by_user.keys() ^ self._new.by_user.keys()}
-        self._prefixes = [one.prefix for name, one in self._new.by_name.items() if name not in tenants.by_name]
+        self._prefixes = [tenant.prefix for name, tenant in self._new.by_name.items() if name not in tenants.by_name]
         changed = (*removal.acls, *removal.new_acls)
         self._clients = {(acl.principal, UNNAMED_HOST if acl.host == WILDCARD else acl.host) for acl in changed}
-        self._clients |= {(one, UNNAMED_HOST) for one in (*self._deleted, *self._moved, EVERYBODY)}
+        self._clients |= {(principal, UNNAMED_HOST) for principal in (*self._deleted, *self._moved, EVERYBODY)}
 
     def had(self, principal: str, host: str, need: Need) -> bool:
         """Return whether the principal has the permission from this host before the removal."""
@@ -45,7 +48,7 @@ class Permissions:
 
         With `having`, only those count that had that permission before. User:* represents the users without ACLs of their own.
         """
-        clients = [one for one in self._clients if having is None or self.had(*one, having)]
+        clients = [client for client in self._clients if having is None or self.had(*client, having)]
         return sorted({principal for principal, host in clients if any(self.loses(principal, host, need) for need in needs)})
 
     def voided(self) -> Iterator[str]:
@@ -54,7 +57,8 @@ class Permissions:
             return
         for acl in sorted(self._acls):
             if acl.permission is Permission.ALLOW and acl.principal not in self._policy.super_users:
-                before, after = self._granted(acl, self._old), self._granted(acl, self._new)
+                before = self._granted(acl, self._old)
+                after = self._granted(acl, self._new)
                 if before - after:
                     yield f"this ACL becomes void{' in part' if after else ''}: {sentence(acl)}"
         if self._policy.allow_without_acl and self._prefixes and not self._old.by_name:
@@ -65,12 +69,17 @@ class Permissions:
 
     def _granted(self, acl: Acl, tenants: Tenants) -> set[tuple[Operation, str]]:
         """Return the operations that an ACL allows on its own resource name, and on the tenants' prefixes that it covers."""
-        kind, granted = acl.resource_type, set[tuple[Operation, str]]()
+        kind = acl.resource_type
+        granted = set[tuple[Operation, str]]()
         operations = OPERATIONS.get(kind, ()) if acl.operation is Operation.ALL else (acl.operation,)
-        prefixes = [one.prefix for one in self._new.by_name.values() if kind in PREFIXED and applies_to(acl, one.prefix)]
+        prefixes = [tenant.prefix for tenant in self._new.by_name.values() if kind in PREFIXED and applies_to(acl, tenant.prefix)]
         for name in (acl.resource_name, *prefixes):
             relation = relation_of(tenants, acl.principal, kind, name)
-            granted |= {(one, name) for one in operations if relation is Relation.NONE or rules_that_count([acl], relation, one)}
+            granted |= {
+                (operation, name)
+                for operation in operations
+                if relation is Relation.NONE or rules_that_count([acl], relation, operation)
+            }
         return granted
 
     def _allows(self, rules: Rules, tenants: Tenants, question: Question) -> bool:
@@ -80,9 +89,9 @@ class Permissions:
 
 def _changed(tenants: Tenants, change: TenantChange) -> Tenants:
     """Return the tenants as they would be after the change."""
-    others = [one for name, one in tenants.by_name.items() if name != change.name]
+    unchanged = [tenant for name, tenant in tenants.by_name.items() if name != change.name]
     if change.is_deleted:
-        return Tenants(others)
-    held = tenants.by_name.get(change.name) or Tenant(change.name, change.prefix or f"{change.name}.", ())
-    users = {*held.users, *map(user_name, change.added_users)} - {*map(user_name, change.removed_users)}
-    return Tenants([*others, Tenant(held.name, held.prefix, tuple(users))])
+        return Tenants(unchanged)
+    current = tenants.by_name.get(change.name) or Tenant(change.name, change.prefix or f"{change.name}.", ())
+    users = {*current.users, *map(user_name, change.added_users)} - {*map(user_name, change.removed_users)}
+    return Tenants([*unchanged, Tenant(current.name, current.prefix, tuple(users))])

@@ -39,13 +39,13 @@ def run_checks(checks: Mapping[str, Check], timeout_s: float) -> Dependents:
 
     A check that fails or is late contributes what it has found so far. Its thread does not delay the end of the process.
     """
-    found: dict[str, list[str]] = {kind: [] for kind in checks}
+    by_kind: dict[str, list[str]] = {kind: [] for kind in checks}
     reasons: dict[str, str | None] = dict.fromkeys(checks, f"no result within {timeout_s:g} s")
 
     def run(kind: str) -> None:
         try:
             for sentence in checks[kind]():
-                found[kind].append(sentence)
+                by_kind[kind].append(sentence)
             reasons[kind] = None
         except AdminError as error:
             is_absent = isinstance(error, Unsupported) or error.code in ABSENT
@@ -61,5 +61,5 @@ def run_checks(checks: Mapping[str, Check], timeout_s: float) -> Dependents:
     for kind, reason in reasons.items():
         if reason is not None:
             kinds[reason].append(kind)
-    sentences = dict.fromkeys(one for some in found.values() for one in some)
-    return Dependents(list(sentences), [f"{', '.join(some)} ({reason})" for reason, some in kinds.items()])
+    sentences = dict.fromkeys(sentence for of_kind in by_kind.values() for sentence in of_kind)
+    return Dependents(list(sentences), [f"{', '.join(names)} ({reason})" for reason, names in kinds.items()])

@@ -59,17 +59,20 @@ def check_order(admin: Admin, topic: str, observer: Observer = SILENT) -> Order:
 
     It reads all that was written since that growth. Raises AdminError.
     """
-    described, steps = admin.topics.describe(topic), read_steps(admin, topic)
+    described = admin.topics.describe(topic)
+    steps = read_steps(admin, topic)
     if not steps:
         raise InvalidInput(f"{topic} has not grown in order")
-    step, servers = steps[-1], replace(admin.servers, tuning=())
+    step = steps[-1]
+    servers = replace(admin.servers, tuning=())
     if step.ends is None:
         raise InvalidInput(f"{topic} is still growing; finish with `quorumlog topics grow {topic} {step.after} --keep-order`")
     with Reader(servers, low_memory_settings(servers)) as reader:
         children = spans(admin, described.places(step.children))
         moved, is_complete = _first_times(_keyed(reader, children, "new partitions", observer))
-        parents = _since(admin, topic, step.ends, min(moved.values())) if moved else {}
-        count, examples = 0, list[Late]()
+        parents = _parent_spans(admin, topic, step.ends, min(moved.values())) if moved else {}
+        count = 0
+        examples = list[Late]()
         for count, late in enumerate(_late(_keyed(reader, parents, "old partitions", observer), step, moved), 1):
             examples += [late] if count <= SHOWN_MAX else []
     return Order(topic, step.before, step.after, len(moved), is_complete, count, examples, waiting_groups(admin, topic, steps))
@@ -98,18 +101,24 @@ def _first_times(records: Iterator[tuple[bytes, Message]]) -> tuple[dict[int, in
     return times, True
 
 
-def _since(admin: Admin, topic: str, ends: Sequence[int], time_ms: int) -> dict[TopicPartition, Span]:
+def _parent_spans(admin: Admin, topic: str, ends: Sequence[int], time_ms: int) -> dict[TopicPartition, Span]:
     """Return the span to read of each parent partition: from its recorded end, or from this time if that is earlier."""
     logs = spans(admin, [TopicPartition(topic, number) for number in range(len(ends))])
     timed = admin.topics.offsets(logs, max(0, time_ms))
-    starts = {place: min(ends[place.partition], log.end if (at := timed[place]) is None else at) for place, log in logs.items()}
-    return {place: Span(max(log.start, starts[place]), log.end) for place, log in logs.items()}
+    starts = {
+        topic_partition: min(ends[topic_partition.partition], log.end if (offset := timed[topic_partition]) is None else offset)
+        for topic_partition, log in logs.items()
+    }
+    return {partition: Span(max(log.start, starts[partition]), log.end) for partition, log in logs.items()}
 
 
 def _late(records: Iterator[tuple[bytes, Message]], step: Step, moved: Mapping[int, int]) -> Iterator[Late]:
     """Yield the records of old partitions that were written after their key had moved."""
     assert step.ends is not None
     for key, message in records:
-        partition, offset, time_ms = message.partition() or 0, message.offset() or 0, message.timestamp()[1]
-        if (moved_ms := moved.get(hash(key))) is not None and (offset >= step.ends[partition] or time_ms > moved_ms):
+        partition = message.partition() or 0
+        offset = message.offset() or 0
+        time_ms = message.timestamp()[1]
+        moved_ms = moved.get(hash(key))
+        if moved_ms is not None and (offset >= step.ends[partition] or time_ms > moved_ms):
             yield Late(partition, offset, key[:KEY_SHOWN_MAX].decode(errors="backslashreplace"), time_ms)

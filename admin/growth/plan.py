@@ -53,11 +53,12 @@ def plan_growth(admin: Admin, topic: str, count: int, *, any_partitioner: bool =
     """
     steps = steps_towards(admin, topic, count)
     write_steps(admin, topic, steps, validate_only=True)
-    step, is_begun = steps[-1], len(admin.topics.describe(topic).partitions) == count
+    step = steps[-1]
+    is_begun = len(admin.topics.describe(topic).partitions) == count
     if not is_begun:
         admin.topics.check_partitions(topic, count)
-    partitioner, doubts = _partitioner(admin, topic, steps, may_be_unknown=any_partitioner or is_begun)
-    warnings = [*doubts, *_of_settings(admin, admin.configs.of_topic(topic)), *ALWAYS]
+    partitioner, partitioner_warnings = _partitioner(admin, topic, steps, may_be_unknown=any_partitioner or is_begun)
+    warnings = [*partitioner_warnings, *_setting_warnings(admin, admin.configs.of_topic(topic)), *ALWAYS]
     return Plan(topic, step.before, count, is_begun, partitioner, PRODUCERS, waiting_groups(admin, topic, steps), warnings)
 
 
@@ -65,7 +66,7 @@ def _partitioner(admin: Admin, topic: str, steps: Sequence[Step], *, may_be_unkn
     """Infer the producers' partitioner from the latest keys. Return its name or None, and warnings."""
     *earlier, step = steps
     placed = _last_keys(admin, topic, step.before, dict(enumerate(earlier[-1].ends or ())) if earlier else {})
-    best = max(PARTITIONERS.values(), key=lambda one: one.share(placed, step.before))
+    best = max(PARTITIONERS.values(), key=lambda candidate: candidate.share(placed, step.before))
     if best.share(placed, step.before) < SHARE_MIN:
         problem = (
             f"The last keys of {topic} follow none of the partitioners {', '.join(PARTITIONERS)}. The order is kept only if a "
@@ -88,14 +89,14 @@ def _last_keys(admin: Admin, topic: str, count: int, ends: Mapping[int, int]) ->
     Records before the `ends` of the last growth are skipped: they were distributed over fewer partitions.
     """
     last = spans(admin, admin.topics.describe(topic).places(range(count)), Shift(-max(2, SAMPLED // count)))
-    starts = {place: max(span.start, ends.get(place.partition, 0)) for place, span in last.items()}
-    wanted = {place: Span(starts[place], span.end) for place, span in last.items() if starts[place] < span.end}
+    starts = {topic_partition: max(span.start, ends.get(topic_partition.partition, 0)) for topic_partition, span in last.items()}
+    wanted = {partition: Span(starts[partition], span.end) for partition, span in last.items() if starts[partition] < span.end}
     servers = replace(admin.servers, tuning=())
     with Reader(servers, low_memory_settings(servers)) as reader:
-        return {(key, one.partition() or 0) for one in reader.read(wanted) if (key := one.key())}
+        return {(key, message.partition() or 0) for message in reader.read(wanted) if (key := message.key())}
 
 
-def _of_settings(admin: Admin, settings: Mapping[str, str]) -> Iterator[str]:
+def _setting_warnings(admin: Admin, settings: Mapping[str, str]) -> Iterator[str]:
     """Yield warnings about features of the topic that a growth affects: deduplication and delayed records."""
     yield from of_deduplication(settings) + of_cancellations(admin, settings)
     if settings.get("quorumlog.delay.enable", "").lower() == "true":

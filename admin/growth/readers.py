@@ -32,15 +32,15 @@ def waiting_groups(admin: Admin, topic: str, steps: Sequence[Step]) -> list[Wait
     if not steps:
         return []
     groups, _ = overview(admin, in_offsets=True)
-    readers = [(one, rows) for one, every in groups if (rows := [row for row in every if row.topic == topic])]
-    unordered = _unordered(admin, [one.group for one, _ in readers if one.type == SHARE])
-    found = []
+    readers = [(summary, rows) for summary, all_rows in groups if (rows := [row for row in all_rows if row.topic == topic])]
+    unordered = _unordered(admin, [summary.group for summary, _ in readers if summary.type == SHARE])
+    waiting_list = []
     for summary, rows in readers:
         positions = {row.partition: row for row in rows}
         waiting = waiting_children(steps, {number: row.committed for number, row in positions.items()}.get, steps[-1].after)
         if waiting and summary.group not in unordered:
-            found.append(Waiting(summary.group, summary.members, sorted(waiting), _unread(steps, waiting, positions)))
-    return found
+            waiting_list.append(Waiting(summary.group, summary.members, sorted(waiting), _unread(steps, waiting, positions)))
+    return waiting_list
 
 
 def withheld(admin: Admin, rows: Collection[PartitionLag]) -> dict[TopicPartition, bool]:
@@ -50,13 +50,13 @@ def withheld(admin: Admin, rows: Collection[PartitionLag]) -> dict[TopicPartitio
     """
     topics = sorted({row.topic for row in rows if row.member is None})
     described, _ = partly(lambda: admin.configs.describe_all(map(Resource.topic, topics), [GROWTH]))
-    found = {}
+    is_open = {}
     for topic, settings in described.items():
         steps = parse_steps(settings[GROWTH].value or "") if GROWTH in settings else ()
         committed = {row.partition: row.committed for row in rows if row.topic == topic.name}
         for child in waiting_children(steps, committed.get, len(committed)):
-            found[TopicPartition(topic.name, child)] = steps[-1].ends is None
-    return {row.place: found[row.place] for row in rows if row.member is None and row.place in found}
+            is_open[TopicPartition(topic.name, child)] = steps[-1].ends is None
+    return {row.place: is_open[row.place] for row in rows if row.member is None and row.place in is_open}
 
 
 def _unordered(admin: Admin, share_groups: Sequence[str]) -> set[str]:

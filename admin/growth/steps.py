@@ -36,19 +36,20 @@ def write_steps(admin: Admin, topic: str, steps: Sequence[Step], *, validate_onl
 
 def steps_towards(admin: Admin, topic: str, count: int) -> tuple[Step, ...]:
     """Return the topic's growth steps, ending with an open step to `count` partitions. Raises InvalidInput."""
-    held, steps = len(admin.topics.describe(topic).partitions), read_steps(admin, topic)
+    current = len(admin.topics.describe(topic).partitions)
+    steps = read_steps(admin, topic)
     if steps and steps[-1].ends is None:
         if count != steps[-1].after:
             raise InvalidInput(
                 f"{topic} is growing to {counted(steps[-1].after, 'partition')}; finish that first, with this number"
             )
         return steps
-    if count <= held or count % held:
-        least = held * max(2, -(-count // held))
+    if count <= current or count % current:
+        least = current * max(2, -(-count // current))
         raise InvalidInput(
-            f"{topic} has {counted(held, 'partition')}; to keep the order it needs a larger multiple, such as {least}"
+            f"{topic} has {counted(current, 'partition')}; to keep the order it needs a larger multiple, such as {least}"
         )
-    return (*steps, Step(held, count))
+    return (*steps, Step(current, count))
 
 
 def begin_growth(admin: Admin, topic: str, count: int) -> None:
@@ -84,10 +85,10 @@ def _ends(admin: Admin, topic: str, count: int, transactions_s: float) -> tuple[
 
     def undecided() -> list[TopicPartition]:
         stable = admin.topics.offsets(parents, LATEST, committed=True)
-        return [place for place in parents if (stable[place] or 0) < (written[place] or 0)]
+        return [partition for partition in parents if (stable[partition] or 0) < (written[partition] or 0)]
 
-    if blocked := poll(undecided, lambda found: not found, timeout_s=transactions_s, pause_s=PAUSE_S):
+    if blocked := poll(undecided, lambda pending: not pending, timeout_s=transactions_s, pause_s=PAUSE_S):
         raise AdminError(f"a transaction is still open in {blocked[0]} after {transactions_s:g} s; try again when it has ended")
     with Reader(replace(admin.servers, tuning=())) as reader:
         last = last_of_each(reader, spans(admin, parents), 1)
-    return tuple((last[place][-1].offset() or 0) + 1 if last[place] else 0 for place in parents)
+    return tuple((last[partition][-1].offset() or 0) + 1 if last[partition] else 0 for partition in parents)

@@ -30,27 +30,36 @@ def diverged_from(admin: Admin, source: Admin, place: TopicPartition, here: Wate
     log has the offsets 0 to 999 in batches of one record, and differs from 900 on. The window 936-999 has no common batch. The
     next one, 808-935, has its last common batch at 899, so the result is 900.
     """
-    first_own, common_end, end, window = None, here.start, here.end, FIRST_WINDOW
+    first_own = None
+    common_end = here.start
+    end = here.end
+    window = FIRST_WINDOW
     while end > here.start:
         start = max(here.start, end - window)
-        theirs = _batches(source, place, max(start, there.start), min(end, there.end))
-        their, has_common, own = next(theirs, None), False, None
+        source_batches = _batches(source, place, max(start, there.start), min(end, there.end))
+        source_batch = next(source_batches, None)
+        has_common = False
+        window_first_own = None
         for batch in _batches(admin, place, start, end):
-            while their is not None and their.base_offset < batch.base_offset:
-                their = next(theirs, None)
-            if their is not None and batch.placed(batch.base_offset, their.leader_epoch) == their:
-                has_common, own, common_end = True, None, batch.next_offset
-            elif own is None:
-                own = max(here.start, batch.base_offset)
-        first_own = first_own if own is None else own
+            while source_batch is not None and source_batch.base_offset < batch.base_offset:
+                source_batch = next(source_batches, None)
+            if source_batch is not None and batch.placed(batch.base_offset, source_batch.leader_epoch) == source_batch:
+                has_common = True
+                window_first_own = None
+                common_end = batch.next_offset
+            elif window_first_own is None:
+                window_first_own = max(here.start, batch.base_offset)
+        first_own = first_own if window_first_own is None else window_first_own
         if has_common:
             break
-        end, window = start, window * 2
+        end = start
+        window = window * 2
     if first_own is not None:
         return first_own
     # This log may end with delayed records or dropped duplicates, which a reader gets as empty batches.
-    if (their := next(_batches(source, place, max(common_end, there.start), min(here.end, there.end)), None)) is not None:
-        return their.base_offset
+    source_batch = next(_batches(source, place, max(common_end, there.start), min(here.end, there.end)), None)
+    if source_batch is not None:
+        return source_batch.base_offset
     return there.end if here.end > there.end else None
 
 
@@ -62,28 +71,28 @@ def check_readable(admin: Admin, place: TopicPartition, offset: int) -> None:
 def check_formats(admin: Admin, marks: Mapping[TopicPartition, Watermarks]) -> None:
     """Raise InvalidInput if a partition begins with an old message format that a mirror cannot copy. Raises AdminError."""
 
-    def is_old(node: Node, place: TopicPartition) -> bool | AdminError:
+    def is_old(node: Node, partition: TopicPartition) -> bool | AdminError:
         try:
-            return is_old_format(fetch_from(admin, node, place, marks[place].start, HEADER_SIZE))
+            return is_old_format(fetch_from(admin, node, partition, marks[partition].start, HEADER_SIZE))
         except Refused as error:
             return False if error.code is ErrorCode.offset_out_of_range else error  # retention has just deleted them
 
-    def send(node: Node, places: list[TopicPartition]) -> dict[TopicPartition, bool | AdminError]:
-        return dict(zip(places, in_parallel(partial(is_old, node), places), strict=True))
+    def send(node: Node, partitions: list[TopicPartition]) -> dict[TopicPartition, bool | AdminError]:
+        return dict(zip(partitions, in_parallel(partial(is_old, node), partitions), strict=True))
 
-    filled = [place for place, log in marks.items() if log.start < log.end]
-    found = admin.transport.scatter(filled, send, partial(leaders, admin.transport))
-    if old := [place for place in filled if found[place]]:
+    filled = [partition for partition, log in marks.items() if log.start < log.end]
+    has_old_format = admin.transport.scatter(filled, send, partial(leaders, admin.transport))
+    if old := [partition for partition in filled if has_old_format[partition]]:
         raise InvalidInput(
             f"a mirror cannot copy the message format of Kafka 0.10 or earlier at the start of {some_of(old)}. "
             "Delete these records at the source, or move their topics with `quorumlog backup`"
         )
 
 
-def _batches(admin: Admin, place: TopicPartition, start: int, end: int) -> Iterator[BatchHeader]:
+def _batches(admin: Admin, partition: TopicPartition, start: int, end: int) -> Iterator[BatchHeader]:
     """Yield the headers of the non-empty batches that overlap the offsets from `start` to before `end`."""
     while start < end:
-        for header in admin.transport.persist(partial(_headers, admin, place, start)):
+        for header in admin.transport.persist(partial(_headers, admin, partition, start)):
             if header.base_offset >= end:
                 return
             if header.record_count:
@@ -91,15 +100,17 @@ def _batches(admin: Admin, place: TopicPartition, start: int, end: int) -> Itera
             start = header.next_offset
 
 
-def _headers(admin: Admin, place: TopicPartition, offset: int) -> list[BatchHeader]:
+def _headers(admin: Admin, partition: TopicPartition, offset: int) -> list[BatchHeader]:
     """Fetch once from an offset, and return the headers of the batches. The result has at least one."""
-    data, position, headers = fetch(admin, place, offset), 0, []
+    data = fetch(admin, partition, offset)
+    position = 0
+    headers = []
     try:
         while position + HEADER_SIZE <= len(data):  # the last batch may be incomplete; its header is enough
             headers.append(read_header(data, position))
             position += headers[-1].size
     except BatchError as error:
-        raise AdminError(f"cannot compare {place} at {admin.servers}: {error}") from None
+        raise AdminError(f"cannot compare {partition} at {admin.servers}: {error}") from None
     if not headers or headers[-1].next_offset <= offset:
-        raise Unavailable(f"{place} at {admin.servers} returns no batch for offset {offset}")
+        raise Unavailable(f"{partition} at {admin.servers} returns no batch for offset {offset}")
     return headers

@@ -47,8 +47,8 @@ def create(admin: Admin, source: Admin, plan: Plan, *, truncate: bool = False) -
     poll(lambda: mirror_names(admin), lambda names: plan.name in names, timeout_s=START_TIMEOUT_S, pause_s=POLL_S)
 
     def has_started(status: Status) -> bool:
-        reached = {one.place for one in status.partitions if one.source_end >= 0}
-        has_all = all((one.topic, number) in reached for one in plan.topics for number in range(one.partitions))
+        reached = {copy.place for copy in status.partitions if copy.source_end >= 0}
+        has_all = all((planned.topic, number) in reached for planned in plan.topics for number in range(planned.partitions))
         return bool(status.stops()) or (has_all and None not in status.synced_ms_ago.values())
 
     status = poll(lambda: status_of(admin, plan.name), has_started, timeout_s=START_TIMEOUT_S, pause_s=POLL_S)
@@ -84,10 +84,10 @@ def alter(admin: Admin, name: str, wanted: Alteration, source: Admin | None = No
     """
     require(admin, name)
     resource = resource_of(name)
-    named = [one for one in (admin.configs.describe(resource, ["topics"])["topics"].value or "").split(",") if one]
-    if strangers := [one for one in wanted.removed_topics if one not in named]:
-        raise InvalidInput(f"mirror {name!r} does not name the topic {strangers[0]!r}; it names {some_of(named) or 'none'}")
-    topics = [one for one in dict.fromkeys([*named, *wanted.added_topics]) if one not in wanted.removed_topics]
+    named = [topic for topic in (admin.configs.describe(resource, ["topics"])["topics"].value or "").split(",") if topic]
+    if not_named := [topic for topic in wanted.removed_topics if topic not in named]:
+        raise InvalidInput(f"mirror {name!r} does not name the topic {not_named[0]!r}; it names {some_of(named) or 'none'}")
+    topics = [topic for topic in dict.fromkeys([*named, *wanted.added_topics]) if topic not in wanted.removed_topics]
     settings = {
         "topics": None if topics == named else topics,
         "topics.pattern": wanted.topics_pattern,

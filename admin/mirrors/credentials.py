@@ -15,10 +15,11 @@ def connection_settings(source: Servers) -> dict[str, str | None]:
     Raises InvalidInput and OSError.
     """
     security = source.security
-    sasl, tls = security.uses_sasl, security.uses_tls
+    sasl = security.uses_sasl
+    tls = security.uses_tls
     if sasl and (security.mechanism == OAUTHBEARER or security.is_token):
         raise InvalidInput("a mirror cannot log in with a token: use SCRAM, PLAIN or a certificate")
-    own = security.certificate_file if tls else None
+    certificate_file = security.certificate_file if tls else None
     return {
         "bootstrap.servers": source.addresses,
         "security.protocol": security.protocol,
@@ -26,8 +27,8 @@ def connection_settings(source: Servers) -> dict[str, str | None]:
         "sasl.username": security.user if sasl else None,
         "sasl.password": security.password if sasl else None,
         "ssl.ca.pem": (security.ca_text + _certificates(security.ca_file) or None) if tls else None,
-        "ssl.certificate.pem": _certificates(own) or None,
-        "ssl.key.pem": _key(security, security.key_file or own) if own else None,
+        "ssl.certificate.pem": _certificates(certificate_file) or None,
+        "ssl.key.pem": _key(security, security.key_file or certificate_file) if certificate_file else None,
         HOST_CHECK: "none" if tls and not security.verifies_host else None,
     }
 
@@ -38,7 +39,7 @@ def _certificates(path: str | None) -> str:
         return ""
     if Path(path).is_dir():
         raise InvalidInput(f"{path} is a directory; a mirror needs the certificates in one file")
-    return "".join(f"{one.decode()}\n" for one in CERTIFICATE.findall(Path(path).read_bytes()))
+    return "".join(f"{certificate.decode()}\n" for certificate in CERTIFICATE.findall(Path(path).read_bytes()))
 
 
 def _key(security: Security, path: str) -> str:

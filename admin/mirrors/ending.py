@@ -52,13 +52,13 @@ class Ending:
 
 def obstacles(status: Status) -> list[str]:
     """Return the reasons why a promotion would have to wait now."""
-    behind = [one.place for one in status.partitions if one.source_end >= 0 and one.high_watermark != one.source_end]
+    behind = [copy.place for copy in status.partitions if copy.source_end >= 0 and copy.high_watermark != copy.source_end]
     return [
         *(["the mirror is paused"] if status.state == PAUSED else []),
         *status.stops(),
         *status.troubles(),
         *[UNSELECT] * bool(status.problems),
-        *about_partitions([one.place for one in status.partitions if one.source_end < 0], "without contact to the source"),
+        *about_partitions([copy.place for copy in status.partitions if copy.source_end < 0], "without contact to the source"),
         *about_partitions(behind, f"behind the source by {counted(status.lag_records, 'offset')}"),
     ]
 
@@ -77,13 +77,16 @@ def promote(
     Raises Stalled if the lag has not fallen for `stalled_s`, and AdminError.
     """
     _check_end(admin, name, topics)
-    status, verified, notes = _caught_up(admin, name, topics, stalled_s, observer), None, []
+    status = _wait_until_caught_up(admin, name, topics, stalled_s, observer)
+    verified = None
+    notes = []
     while verifies and status.state != ENDED and _ends(status) != verified:
-        began_s, verified = time.monotonic(), _ends(status)
+        began_s = time.monotonic()
+        verified = _ends(status)
         notes = _check_records(admin, name, topics, stalled_s, observer)
         fresh = status_of(admin, name).of(topics)
         if time.monotonic() - began_s > STALE_S or _ends(fresh) != verified or obstacles(fresh):
-            status = _caught_up(admin, name, topics, stalled_s, observer)
+            status = _wait_until_caught_up(admin, name, topics, stalled_s, observer)
     ending = _ending(admin, replace(status, differences=[*notes, *status.differences]))
     _end(admin, name, topics, stalled_s)
     return ending
@@ -114,11 +117,11 @@ def _check_end(admin: Admin, name: str, topics: Sequence[str]) -> Status:
     status = selected(whole := read_status(admin, name), topics)
     if topics:
         staying = whole.topics.keys() - set(topics)
-        letters = {group: topic for group, topic in dead_letter_topics(admin).items() if topic in staying}
-        for group, starts in admin.shares.starts(letters).items():
-            if any(place.topic in topics for place in starts):
+        dead_letters = {group: topic for group, topic in dead_letter_topics(admin).items() if topic in staying}
+        for group, starts in admin.shares.starts(dead_letters).items():
+            if any(partition.topic in topics for partition in starts):
                 raise InvalidInput(
-                    f"share group {group} could not write its dead-letter records: promote {letters[group]} with its topic"
+                    f"share group {group} could not write its dead-letter records: promote {dead_letters[group]} with its topic"
                 )
     admin.configs.alter(resource_of(name), _end_of(topics), validate_only=True)
     return status
@@ -130,107 +133,124 @@ def _check_records(admin: Admin, name: str, topics: Sequence[str], stalled_s: fl
     Returns a warning if the nodes cannot compare them.
     """
     try:
-        found = record_differences(verify_records(admin, name, topics, is_whole=False, stalled_s=stalled_s, observer=observer))
+        differences = record_differences(
+            verify_records(admin, name, topics, is_whole=False, stalled_s=stalled_s, observer=observer)
+        )
     except Unsupported as error:
         return [f"the records may differ: {error}"]
-    if found:
+    if differences:
         advice = "delete such a topic here, so that it is copied again, or promote without verification"
         raise InvalidInput(f"mirror {name!r} differs from its source, and was not promoted:").with_details(
-            _listed([*found, advice])
+            _listed([*differences, advice])
         )
     return []
 
 
 def _ends(status: Status) -> dict[TopicPartition, int]:
     """Return the source's end offset of each partition."""
-    return {one.place: one.source_end for one in status.partitions}
+    return {copy.place: copy.source_end for copy in status.partitions}
 
 
-def _caught_up(admin: Admin, name: str, topics: Sequence[str], stalled_s: float | None, observer: Observer) -> Status:
+def _wait_until_caught_up(admin: Admin, name: str, topics: Sequence[str], stalled_s: float | None, observer: Observer) -> Status:
     """Wait until the mirror has everything that the source has, and return its status.
 
     The source's end offsets must remain the same while each leader fetches again and each node synchronizes again. Only then have
     the newest topics, partitions and offsets of groups arrived.
     """
-    status, asked_s = status_of(admin, name).of(topics), time.monotonic()
-    standstill, reported_s = Standstill(stalled_s), asked_s
+    status = status_of(admin, name).of(topics)
+    requested_s = time.monotonic()
+    standstill = Standstill(stalled_s)
+    reported_s = requested_s
     ends: dict[TopicPartition, int] | None = None
-    since_s, is_written, least_lag = asked_s, False, math.inf
+    since_s = requested_s
+    is_written = False
+    least_lag = math.inf
     while status.state != ENDED:
         reasons = obstacles(status)
         if status.state == PAUSED or status.stops():
             raise InvalidInput(f"mirror {name!r} cannot catch up, and was not promoted:").with_details(_listed(reasons))
-        found = _ends(status)
-        if reasons or found != ends:
-            is_written |= any(0 <= end < found.get(place, end) for place, end in (ends or {}).items())
-            ends, since_s = found, time.monotonic()
-        elif _is_newer(status, (asked_s - since_s) * 1000):
+        current_ends = _ends(status)
+        if reasons or current_ends != ends:
+            is_written |= any(0 <= end < current_ends.get(partition, end) for partition, end in (ends or {}).items())
+            ends = current_ends
+            since_s = time.monotonic()
+        elif _is_checked_within(status, (requested_s - since_s) * 1000):
             break
         reasons = [*reasons, *[STILL_WRITTEN] * is_written] or ["the nodes check the source once more"]
-        if min(found.values(), default=-1) >= 0:  # otherwise the lag is not known
+        if min(current_ends.values(), default=-1) >= 0:  # otherwise the lag is not known
             least_lag = min(least_lag, status.lag_records)
         if standstill.is_over(least_lag):
             raise Stalled(f"mirror {name!r} has not caught up, and was not promoted:").with_details(_listed(reasons))
-        if asked_s - reported_s > REPORT_S:
+        if requested_s - reported_s > REPORT_S:
             observer.notify(f"waiting: {'; '.join(reasons)}")
-            reported_s = asked_s
+            reported_s = requested_s
         time.sleep(POLL_S)
-        asked_s, status = time.monotonic(), status_of(admin, name).of(topics)
+        requested_s = time.monotonic()
+        status = status_of(admin, name).of(topics)
     return status
 
 
 def preview_failover(admin: Admin, name: str) -> Ending:
     """Return what `fail_over` would report now. Raises AdminError."""
-    asked_s = time.monotonic()
-    return _failover(admin, read_status(admin, name), asked_s)
+    requested_s = time.monotonic()
+    return _failover(admin, read_status(admin, name), requested_s)
 
 
-def _failover(admin: Admin, status: Status, asked_s: float) -> Ending:
+def _failover(admin: Admin, status: Status, requested_s: float) -> Ending:
     """Build the report of a failover, which says what may be missing. `asked_s` is when the status was requested."""
     if status.state == ENDED:
         return _ending(admin, status)
     synced = [*status.synced_ms_ago.values(), *status.positions_ms_ago.values()]
     oldest = None if None in synced else max(filter(None, synced), default=0)
     later = "" if oldest is None else f" in the last {oldest / 1000:.0f} s"
-    others = f"topics, settings, ACLs and offsets of groups that the source changed{later}"
-    missing = [*map(_missing, status.partitions), others, *status.stops(), *status.troubles()]
-    return _ending(admin, status, missing, doubtful_transactions(admin, status, time.monotonic() - asked_s))
+    other_state = f"topics, settings, ACLs and offsets of groups that the source changed{later}"
+    missing = [*map(_missing, status.partitions), other_state, *status.stops(), *status.troubles()]
+    return _ending(admin, status, missing, doubtful_transactions(admin, status, time.monotonic() - requested_s))
 
 
 def fail_over(admin: Admin, name: str, *, stalled_s: float | None = STALLED_S) -> Ending:
     """End the mirror now, with what it has. It is paused first, so that nothing is copied after the report. Raises AdminError."""
-    asked_s, status = time.monotonic(), read_status(admin, name)
+    requested_s = time.monotonic()
+    status = read_status(admin, name)
     if status.state != ENDED:
         admin.configs.alter(resource_of(name), {"state": PAUSED})
         paused = poll(
-            lambda: status_of(admin, name), lambda one: not one.in_state("copying"), timeout_s=PAUSING_S, pause_s=POLL_S
+            lambda: status_of(admin, name), lambda current: not current.in_state("copying"), timeout_s=PAUSING_S, pause_s=POLL_S
         )
-        states = {one.place: one.state for one in status.partitions}
-        status = replace(status, partitions=[replace(one, state=states.get(one.place, one.state)) for one in paused.partitions])
-    ending = _failover(admin, status, asked_s)
+        states = {copy.place: copy.state for copy in status.partitions}
+        status = replace(
+            status, partitions=[replace(copy, state=states.get(copy.place, copy.state)) for copy in paused.partitions]
+        )
+    ending = _failover(admin, status, requested_s)
     _end(admin, name, (), stalled_s)
     return ending
 
 
-def _is_newer(status: Status, age_ms: float) -> bool:
+def _is_checked_within(status: Status, age_ms: float) -> bool:
     """Return whether every node and every partition has checked the source within the last `age_ms`."""
-    ages = [one.checked_ms_ago for one in status.partitions]
-    return status.is_synced_within(age_ms) and all(one is not None and one < age_ms for one in ages)
+    ages = [copy.checked_ms_ago for copy in status.partitions]
+    return status.is_synced_within(age_ms) and all(age is not None and age < age_ms for age in ages)
 
 
-def _missing(one: Copy) -> str:
+def _missing(copy: Copy) -> str:
     """Return a sentence about the records that a partition may lack after a failover."""
-    if one.source_end < 0 or one.checked_ms_ago is None:
-        return f"{one.place}: everything from offset {one.high_watermark}; the end of the source is unknown"
-    known = f"offsets {one.high_watermark} to {one.source_end - 1}, and " if one.source_end > one.high_watermark else ""
-    first = max(one.source_end, one.high_watermark)
-    return f"{one.place}: {known}what the source received in the last {one.checked_ms_ago / 1000:.0f} s, from offset {first}"
+    if copy.source_end < 0 or copy.checked_ms_ago is None:
+        return f"{copy.place}: everything from offset {copy.high_watermark}; the end of the source is unknown"
+    known_range = f"offsets {copy.high_watermark} to {copy.source_end - 1}, and " if copy.source_end > copy.high_watermark else ""
+    first = max(copy.source_end, copy.high_watermark)
+    return (
+        f"{copy.place}: {known_range}what the source received in the last {copy.checked_ms_ago / 1000:.0f} s, from offset {first}"
+    )
 
 
 def _ending(admin: Admin, status: Status, missing: Sequence[str] = (), doubtful: Sequence[TransactionPart] = ()) -> Ending:
-    aborted = sum(one.open_transactions for one in status.partitions)
+    aborted = sum(copy.open_transactions for copy in status.partitions)
     subscriptions = if_offered(lambda: visible_subscriptions(admin)) or ()
-    paused = [one.name for one in subscriptions if one.topic in status.topics and one.state == PAUSED]
+    paused = [
+        subscription.name
+        for subscription in subscriptions
+        if subscription.topic in status.topics and subscription.state == PAUSED
+    ]
     return Ending(status.name, status.partitions, aborted, missing, status.differences, doubtful, paused)
 
 
@@ -251,4 +271,4 @@ def _end(admin: Admin, name: str, topics: Sequence[str], stalled_s: float | None
 
 
 def _listed(reasons: Sequence[str]) -> list[str]:
-    return [f"- {one}" for one in reasons]
+    return [f"- {reason}" for reason in reasons]

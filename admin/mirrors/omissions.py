@@ -54,8 +54,8 @@ def omitted_rules(
     """
     acls = if_offered(source.acls.describe) or []  # the nodes report it if the source does not return them
     if copies_rules:
-        if own := sorted({_resource(acl) for acl in acls if acl.resource_type not in RULES_TYPES}):
-            yield f"the ACLs of {some_of(own)}, because they decide who operates a cluster"
+        if cluster_resources := sorted({_resource(acl) for acl in acls if acl.resource_type not in RULES_TYPES}):
+            yield f"the ACLs of {some_of(cluster_resources)}, because they decide who operates a cluster"
         return
     if quotas := if_offered(source.quotas.describe):
         yield f"{counted(len(quotas), 'quota')}; --rules copies quotas"
@@ -80,11 +80,11 @@ def _omitted_tenants(admin: Admin, source: Admin, topics: Collection[str], acls:
             "tenants, which the source shows only to a user with DESCRIBE_CONFIGS on the cluster. If it has any, create them "
             f"here, or the copied ACLs for {EVERYBODY} open their topics to all users"
         )
-    theirs = source.tenants.visible()
-    prefixes = {one.prefix for one in admin.tenants.visible()} if theirs else set()
-    for tenant in theirs:
-        if tenant.prefix not in prefixes and (own := [name for name in topics if name.startswith(tenant.prefix)]):
-            if opening := copied_acls(for_all, own, None):
+    source_tenants = source.tenants.visible()
+    prefixes = {tenant.prefix for tenant in admin.tenants.visible()} if source_tenants else set()
+    for tenant in source_tenants:
+        if tenant.prefix not in prefixes and (tenant_topics := [name for name in topics if name.startswith(tenant.prefix)]):
+            if opening := copied_acls(for_all, tenant_topics, None):
                 raise InvalidInput(
                     f"the source's ACL for {EVERYBODY} on {_resource(min(opening))} would open the topics of tenant "
                     f"{tenant.name!r} to all users of this cluster. Copy the tenants with --rules, or create it here first"

@@ -81,12 +81,12 @@ class Plan:
     @property
     def replaced(self) -> list[str]:
         """The topics that would be deleted here and copied again."""
-        return [one.topic for one in self.topics if one.action == "replace"]
+        return [planned.topic for planned in self.topics if planned.action == "replace"]
 
     @property
     def deletes(self) -> bool:
         """Whether the mirror would delete something in this cluster."""
-        return any(one.losses or one.action == "replace" for one in self.topics)
+        return any(planned.losses or planned.action == "replace" for planned in self.topics)
 
 
 def plan_mirror(admin: Admin, source: Admin, name: str, spec: MirrorSpec, observer: Observer = SILENT) -> Plan:
@@ -103,8 +103,8 @@ def plan_mirror(admin: Admin, source: Admin, name: str, spec: MirrorSpec, observ
     try:
         there = source.metadata()
         _refuse_same_cluster(here, there)
-        chosen = _chosen(there, spec)
-        marks = _examine(source, chosen)
+        chosen = _selected_topics(there, spec)
+        watermarks = _examine(source, chosen)
         if min(admin.features.level(), source.features.level() or DISASTER_RECOVERY) < DISASTER_RECOVERY:
             _refuse_delays(source, chosen)
         if spec.rules:
@@ -112,13 +112,15 @@ def plan_mirror(admin: Admin, source: Admin, name: str, spec: MirrorSpec, observ
             source.quotas.describe()
     except (Refused, PartialFailure, Unavailable) as error:
         raise AdminError(f"cannot use the source: {error}") from error
-    _refuse_mirrored(admin, source, [one.name for one in chosen if one.name in here.topics])
-    names = {one.name for one in chosen}
+    _refuse_mirrored(admin, source, [topic.name for topic in chosen if topic.name in here.topics])
+    names = {topic.name for topic in chosen}
     omissions = [*omitted_topics(there.topics.keys() - names, spec.topics_pattern)]
     omissions += omitted_rules(admin, source, names, spec.groups_pattern, copies_acls=spec.acls, copies_rules=spec.rules)
     omissions += omitted_groups(source, spec.groups_pattern) if spec.groups_pattern else ()
     omissions += left_behind(source, CopyMethod.MIRROR, names)
-    topics = [_planned_again(admin, source, one, here.topics.get(one.name), marks, observer) for one in chosen]
+    topics = [
+        _plan_topic_with_retries(admin, source, topic, here.topics.get(topic.name), watermarks, observer) for topic in chosen
+    ]
     check_plan(admin, source, plan := Plan(name, spec, topics, omissions))
     return plan
 
@@ -127,9 +129,13 @@ def check_plan(admin: Admin, source: Admin, plan: Plan) -> None:
     """Raise AdminError if this cluster would refuse a step of the plan, so that nothing is deleted in vain."""
     admin.configs.alter(resource_of(plan.name), settings_of(source, plan), validate_only=True)
     check_replaceable(admin, plan.replaced)
-    if existing := [one.topic for one in plan.topics if one.action != "create"]:
+    if existing := [planned.topic for planned in plan.topics if planned.action != "create"]:
         _refuse_open_transactions(admin, existing)
-        if pushing := [one.name for one in visible_subscriptions(admin) if one.topic in existing and one.state == RUNNING]:
+        if pushing := [
+            subscription.name
+            for subscription in visible_subscriptions(admin)
+            if subscription.topic in existing and subscription.state == RUNNING
+        ]:
             raise InvalidInput(f"the subscriptions {some_of(pushing)} would post the copied records again: pause them first")
 
 
@@ -138,11 +144,11 @@ def _refuse_open_transactions(admin: Admin, topics: Sequence[str]) -> None:
 
     Its coordinator would confirm the commit, although the mirror has aborted or deleted the records in these topics.
     """
-    places = [place for topic in admin.metadata(topics).topics.values() for place in topic.places()]
-    if found := admin.transactions.open_on(places):
+    partitions = [partition for topic in admin.metadata(topics).topics.values() for partition in topic.places()]
+    if producers := admin.transactions.open_on(partitions):
         message = "topics of this cluster have open transactions. Wait until they end, or see `quorumlog transactions --help`"
         raise InvalidInput(message).with_details(
-            [f"{one.place}: producer {one.producer_id}, from {one.start_offset}" for one in found]
+            [f"{producer.place}: producer {producer.producer_id}, from {producer.start_offset}" for producer in producers]
         )
 
 
@@ -153,7 +159,7 @@ def settings_of(source: Admin, plan: Plan) -> dict[str, str]:
         **connection_settings(source.servers),
         "topics": list(spec.topics),
         "topics.pattern": spec.topics_pattern,
-        "topics.existing": [one.topic for one in plan.topics if one.action == "continue"],
+        "topics.existing": [planned.topic for planned in plan.topics if planned.action == "continue"],
         "groups.pattern": spec.groups_pattern,
         "acls": spec.acls,
         "rules": spec.rules,
@@ -165,7 +171,7 @@ def settings_of(source: Admin, plan: Plan) -> dict[str, str]:
     return {key: as_text(value) for key, value in settings.items() if value}
 
 
-def _chosen(there: Metadata, spec: MirrorSpec) -> list[Topic]:
+def _selected_topics(there: Metadata, spec: MirrorSpec) -> list[Topic]:
     """Return the source's topics that the specification selects, sorted by name."""
     names = {*spec.topics, *[SCHEMAS] * spec.schemas}
     if missing := sorted(names - there.topics.keys()):
@@ -184,18 +190,20 @@ def _examine(source: Admin, topics: Sequence[Topic]) -> dict[TopicPartition, Wat
 
     This needs the same permissions as the nodes do.
     """
-    source.configs.describe_all([Resource.topic(one.name) for one in topics], [DELAYS])
-    marks = source.topics.watermarks([place for topic in topics for place in topic.places()])
-    in_parallel(lambda place: check_readable(source, place, marks[place].end), [one.places()[0] for one in topics])
-    check_formats(source, marks)
-    return marks
+    source.configs.describe_all([Resource.topic(topic.name) for topic in topics], [DELAYS])
+    watermarks = source.topics.watermarks([partition for topic in topics for partition in topic.places()])
+    in_parallel(
+        lambda partition: check_readable(source, partition, watermarks[partition].end), [topic.places()[0] for topic in topics]
+    )
+    check_formats(source, watermarks)
+    return watermarks
 
 
 def _refuse_delays(source: Admin, topics: Sequence[Topic]) -> None:
     """Raise InvalidInput if a topic of the source uses delayed records. Records may wait although the setting is off."""
-    for topic, settings in source.configs.describe_all([Resource.topic(one.name) for one in topics], [DELAYS]).items():
+    for topic, settings in source.configs.describe_all([Resource.topic(topic.name) for topic in topics], [DELAYS]).items():
         if DELAYS in settings and (
-            settings[DELAYS].value == "true" or any(one.waiting for one in source.delays.counts(topic.name))
+            settings[DELAYS].value == "true" or any(count.waiting for count in source.delays.counts(topic.name))
         ):
             raise InvalidInput(
                 f"{topic} has delayed records ({DELAYS}), whose mirror needs level {DISASTER_RECOVERY} in both clusters"
@@ -209,7 +217,7 @@ def _refuse_same_cluster(here: Metadata, there: Metadata) -> None:
     """
 
     def signs(metadata: Metadata) -> set[object]:
-        return {*(one.address for one in metadata.brokers.values()), *(one.id for one in metadata.topics.values())}
+        return {*(broker.address for broker in metadata.brokers.values()), *(topic.id for topic in metadata.topics.values())}
 
     if here.cluster_id == there.cluster_id and signs(here) & signs(there):
         raise InvalidInput("the source is this cluster; a mirror copies from another one")
@@ -237,41 +245,54 @@ def _tombstones_from_ms(source: Admin, topic: str) -> int | None:
     return max(0, round(time.time() * 1000) - int(settings.get("delete.retention.ms", 0)))
 
 
-def _planned_again(
-    admin: Admin, source: Admin, topic: Topic, own: Topic | None, marks: Mapping[TopicPartition, Watermarks], observer: Observer
+def _plan_topic_with_retries(
+    admin: Admin,
+    source: Admin,
+    topic: Topic,
+    local_topic: Topic | None,
+    watermarks: Mapping[TopicPartition, Watermarks],
+    observer: Observer,
 ) -> Planned:
     """Plan one topic, and start again if retention deletes records in either cluster during the comparison."""
     for _ in range(REPEATS_MAX):
         try:
-            return _planned(admin, source, topic, own, marks, observer)
+            return _plan_topic(admin, source, topic, local_topic, watermarks, observer)
         except Refused as error:
             if error.code is not ErrorCode.offset_out_of_range:
                 raise
-        marks = source.topics.watermarks(topic.places())
-    return _planned(admin, source, topic, own, marks, observer)
+        watermarks = source.topics.watermarks(topic.places())
+    return _plan_topic(admin, source, topic, local_topic, watermarks, observer)
 
 
-def _planned(
-    admin: Admin, source: Admin, topic: Topic, own: Topic | None, marks: Mapping[TopicPartition, Watermarks], observer: Observer
+def _plan_topic(
+    admin: Admin,
+    source: Admin,
+    topic: Topic,
+    local_topic: Topic | None,
+    watermarks: Mapping[TopicPartition, Watermarks],
+    observer: Observer,
 ) -> Planned:
     """Decide whether a topic is created, continued or replaced here, and which local offsets would be lost."""
-    count, everything = len(topic.partitions), sum(marks[place].end - marks[place].start for place in topic.places())
-    if own is None:
+    count = len(topic.partitions)
+    everything = sum(watermarks[partition].end - watermarks[partition].start for partition in topic.places())
+    if local_topic is None:
         return Planned(topic.name, count, everything, "create")
     tombstones_from_ms = _tombstones_from_ms(source, topic.name)
-    losses, copied, continues = [], 0, len(own.partitions) <= count
-    with observer.progress(f"comparing {topic.name}", len(own.partitions)) as advance:
-        for place, here in admin.topics.watermarks(own.places()).items():
-            there = marks.get(place, NOTHING)
-            diverged = diverged_from(admin, source, place, here, there)
+    losses = []
+    copied = 0
+    continues = len(local_topic.partitions) <= count
+    with observer.progress(f"comparing {topic.name}", len(local_topic.partitions)) as advance:
+        for partition, here in admin.topics.watermarks(local_topic.places()).items():
+            there = watermarks.get(partition, NOTHING)
+            diverged = diverged_from(admin, source, partition, here, there)
             common_end = here.end if diverged is None else max(here.start, diverged)
             if here.start < (deleted_end := min(common_end, there.start)):
-                losses.append(Loss(place, here.start, deleted_end, "deleted in the source"))
+                losses.append(Loss(partition, here.start, deleted_end, "deleted in the source"))
             if common_end < here.end:
-                losses.append(Loss(place, common_end, here.end, "diverged"))
+                losses.append(Loss(partition, common_end, here.end, "diverged"))
             continues &= diverged is None and (here.end == 0 or here.end >= there.start)
             if tombstones_from_ms is not None and here.start < here.end < there.end:
-                continues &= admin.topics.offsets([place], tombstones_from_ms)[place] is not None
+                continues &= admin.topics.offsets([partition], tombstones_from_ms)[partition] is not None
             copied += max(0, here.end - there.start)
             advance(1)
     if continues:

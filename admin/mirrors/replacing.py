@@ -24,9 +24,9 @@ def _forbidden(admin: Admin, topics: Sequence[str]) -> Iterator[str]:
     """Yield a sentence for each topic that the user may not delete."""
     named = [{"name": name} for name in topics]
     body = {"topics": named, "allow_auto_topic_creation": False, "include_topic_authorized_operations": True}
-    for one in admin.transport.persist(lambda: admin.transport.send(ApiKey.METADATA, body)).topics:
-        if not one.error_code and lacks(one.topic_authorized_operations, Operation.DELETE):
-            yield f"this user lacks the permission DELETE for topic {one.name}"
+    for topic in admin.transport.persist(lambda: admin.transport.send(ApiKey.METADATA, body)).topics:
+        if not topic.error_code and lacks(topic.topic_authorized_operations, Operation.DELETE):
+            yield f"this user lacks the permission DELETE for topic {topic.name}"
 
 
 def _protected(admin: Admin, topics: Sequence[str]) -> Iterator[str]:

@@ -44,21 +44,23 @@ class Status:
         """Return the status restricted to these topics, or the whole status if none are given."""
         if not topics:
             return self
-        partitions = [one for one in self.partitions if one.topic in topics]
+        partitions = [copy for copy in self.partitions if copy.topic in topics]
         counts = {name: count for name, count in self.topics.items() if name in topics}
-        return replace(self, topics=counts, partitions=partitions, lag_records=sum(max(0, one.lag_records) for one in partitions))
+        return replace(
+            self, topics=counts, partitions=partitions, lag_records=sum(max(0, copy.lag_records) for copy in partitions)
+        )
 
     def is_synced_within(self, age_ms: float) -> bool:
         """Return whether each node has synchronized everything but the records with the source within the last `age_ms`."""
         ages = [*self.synced_ms_ago.values(), *self.positions_ms_ago.values()]
-        return not self.silent_nodes and all(one is not None and one < age_ms for one in ages)
+        return not self.silent_nodes and all(age is not None and age < age_ms for age in ages)
 
     def in_state(self, state: str) -> list[Copy]:
-        return [one for one in self.partitions if one.state == state]
+        return [copy for copy in self.partitions if copy.state == state]
 
     def stops(self) -> list[str]:
         """Return sentences about the partitions that have stopped and need an operator."""
-        return _explained(self.in_state("stopped"), "has stopped")
+        return _reasons_of(self.in_state("stopped"), "has stopped")
 
     def troubles(self) -> list[str]:
         """Return a sentence for each problem other than a stopped partition that keeps the mirror from working."""
@@ -66,7 +68,7 @@ class Status:
         return [
             *(f"node {node} does not respond" for node in self.silent_nodes),
             *([f"no leader reports {unreported} of the partitions"] if unreported > 0 else []),
-            *_explained(self.in_state("failing"), "fails"),
+            *_reasons_of(self.in_state("failing"), "fails"),
             *self.problems,
         ]
 
@@ -79,7 +81,7 @@ def mirror_names(admin: Admin) -> list[str]:
     """Return the names of all mirrors. Raises AdminError."""
     if not admin.features.is_quorumlog():
         raise Unsupported(f"the cluster at {admin.servers} has no mirrors: the destination of a mirror must be quorumlog")
-    return [one.name for one in admin.configs.resources(Kind.MIRROR)]
+    return [resource.name for resource in admin.configs.resources(Kind.MIRROR)]
 
 
 def require(admin: Admin, name: str) -> None:
@@ -96,8 +98,8 @@ def read_status(admin: Admin, name: str, topics: Sequence[str] = ()) -> Status:
 
 def selected(status: Status, topics: Sequence[str]) -> Status:
     """Return the status restricted to these topics. Raises NotFound for a topic that is not mirrored."""
-    if strangers := [one for one in topics if one not in status.topics]:
-        raise NotFound(f"mirror {status.name!r}: {unknown('mirrored topic', strangers[0], status.topics)}")
+    if not_mirrored := [topic for topic in topics if topic not in status.topics]:
+        raise NotFound(f"mirror {status.name!r}: {unknown('mirrored topic', not_mirrored[0], status.topics)}")
     return status.of(topics)
 
 
@@ -116,16 +118,17 @@ def visible_mirrors(admin: Admin) -> list[Status]:
 
 def status_of(admin: Admin, name: str) -> Status:
     """Return the status of a mirror that is known to exist. Raises AdminError."""
-    resource, nodes = resource_of(name), admin.metadata(()).brokers
+    resource = resource_of(name)
+    nodes = admin.metadata(()).brokers
     settings = values_of(admin.configs.describe(resource, ["state", "bootstrap.servers"]))
-    states = {node: one for node, one in reports_of(admin, name, STATE, nodes).items() if one}
+    states = {node: report for node, report in reports_of(admin, name, STATE, nodes).items() if report}
     topics: dict[str, int] = {}
     for report in states.values():  # the metadata of a node may be behind
         topics |= {topic: max(count, topics.get(topic, 0)) for topic, count in report["topics"].items()}
-    copies = [typed(Copy, one) for report in states.values() for one in report["partitions"]]
+    copies = [typed(Copy, entry) for report in states.values() for entry in report["partitions"]]
     # During an election, two nodes may report a partition.
-    newest = {one.place: one for one in sorted(copies, key=lambda one: one.high_watermark)}
-    partitions = [newest[place] for place in sorted(newest)]
+    newest = {copy.place: copy for copy in sorted(copies, key=lambda copy: copy.high_watermark)}
+    partitions = [newest[partition] for partition in sorted(newest)]
     return Status(
         name=name,
         state=settings.get("state") or RUNNING,
@@ -135,14 +138,14 @@ def status_of(admin: Admin, name: str) -> Status:
         problems=list(dict.fromkeys(problem for report in states.values() for problem in report["problems"])),
         synced_ms_ago={node: report["synced_ms_ago"] for node, report in states.items()},
         silent_nodes=[node for node in nodes if node not in states],
-        lag_records=sum(max(0, one.lag_records) for one in partitions),
-        lag_ms=max((max(0, one.lag_ms or 0) for one in partitions), default=0),
-        differences=sorted({one for report in states.values() for one in report.get("differences", ())}),
+        lag_records=sum(max(0, copy.lag_records) for copy in partitions),
+        lag_ms=max((max(0, copy.lag_ms or 0) for copy in partitions), default=0),
+        differences=sorted({difference for report in states.values() for difference in report.get("differences", ())}),
         positions_ms_ago={node: report.get("positions_ms_ago", report["synced_ms_ago"]) for node, report in states.items()},
     )
 
 
-def _explained(copies: Sequence[Copy], verb: str) -> list[str]:
+def _reasons_of(copies: Sequence[Copy], verb: str) -> list[str]:
     """Return a sentence with the reason for each of the first REASONS_MAX partitions, and one sentence for the rest."""
-    named = [f"{one.place} {verb}: {one.reason}" for one in copies[:REASONS_MAX]]
-    return named + about_partitions([one.place for one in copies[REASONS_MAX:]], "more")
+    named = [f"{copy.place} {verb}: {copy.reason}" for copy in copies[:REASONS_MAX]]
+    return named + about_partitions([copy.place for copy in copies[REASONS_MAX:]], "more")

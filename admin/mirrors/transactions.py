@@ -23,24 +23,26 @@ MARGIN_S = 0.5  # for the request to arrive
 
 def doubtful_transactions(admin: Admin, status: Status, status_age_s: float) -> list[TransactionPart]:
     """Return the parts of the transactions that a failover may leave incomplete. Raises AdminError."""
-    ages = [ALWAYS_MS if one.complete_ms_ago is None else one.complete_ms_ago for one in status.partitions]
+    ages = [ALWAYS_MS if copy.complete_ms_ago is None else copy.complete_ms_ago for copy in status.partitions]
     age_ms = max(ages, default=0) if len(ages) >= sum(status.topics.values()) else ALWAYS_MS
     report = f"{MIRROR_TRANSACTIONS.name}:{age_ms + round(1000 * (status_age_s + MARGIN_S))}"
-    parts = {typed(TransactionPart, one) for found in reports_of(admin, status.name, report).values() for one in found or ()}
-    chosen = (one for one in parts if one.topic in status.topics and (one.is_open or sum(status.topics.values()) > 1))
-    return sorted(chosen, key=lambda one: (one.producer_id, one.topic, one.partition, one.offset))
+    parts = {
+        typed(TransactionPart, entry) for entries in reports_of(admin, status.name, report).values() for entry in entries or ()
+    }
+    chosen = (part for part in parts if part.topic in status.topics and (part.is_open or sum(status.topics.values()) > 1))
+    return sorted(chosen, key=lambda part: (part.producer_id, part.topic, part.partition, part.offset))
 
 
 def described(parts: Sequence[TransactionPart]) -> Iterator[str]:
     """Yield a sentence for each producer, which says where its transactions are committed or aborted."""
-    for producer_id, group in groupby(parts, lambda one: one.producer_id):
-        places: dict[bool, list[str]] = {}
-        for one in group:
-            places.setdefault(one.is_open, []).append(f"{one.topic}-{one.partition}:{one.offset}")
+    for producer_id, group in groupby(parts, lambda part: part.producer_id):
+        positions: dict[bool, list[str]] = {}
+        for part in group:
+            positions.setdefault(part.is_open, []).append(f"{part.topic}-{part.partition}:{part.offset}")
         if producer_id < 0:
-            yield f"the last transactions before {some_of(places[False])}, if any: their markers are removed or not remembered"
+            yield f"the last transactions before {some_of(positions[False])}, if any: their markers are removed or not remembered"
         else:
             clauses = (
-                f"{'aborted from' if is_open else 'committed at'} {some_of(places[is_open])}" for is_open in sorted(places)
+                f"{'aborted from' if is_open else 'committed at'} {some_of(positions[is_open])}" for is_open in sorted(positions)
             )
             yield f"producer {producer_id}: {'; '.join(clauses)}"

@@ -37,12 +37,14 @@ def verify(
     """Compare the records of these topics, or of all, and everything else that the mirror copies. Raises AdminError."""
     began_s = time.monotonic()
     partitions = verify_records(admin, name, topics, is_whole=True, stalled_s=stalled_s, observer=observer)
-    standstill, shown = Standstill(stalled_s), set[str]()
+    standstill = Standstill(stalled_s)
+    shown = set[str]()
     while True:
-        age_ms, status = 1000 * (time.monotonic() - began_s), status_of(admin, name).of(topics)
+        age_ms = 1000 * (time.monotonic() - began_s)
+        status = status_of(admin, name).of(topics)
         if status.stops() or status.is_synced_within(age_ms):
-            found = [*record_differences(partitions), *status.stops(), *status.troubles(), *status.differences]
-            return Verification(name, partitions, status.lag_records, found)
+            differences = [*record_differences(partitions), *status.stops(), *status.troubles(), *status.differences]
+            return Verification(name, partitions, status.lag_records, differences)
         _show_troubles(status, shown, observer)
         if standstill.is_over(None):
             reasons = status.troubles() or ["the offsets of groups wait for records that are not copied yet"]
@@ -58,26 +60,35 @@ def verify_records(
     Stopped partitions are not waited for. Unless `is_whole` is set, a leader skips what it has compared before.
     """
     report = f"{MIRROR_VERIFICATION.name}:{'all' if is_whole else 'new'}:{uuid4().hex}:{','.join(topics)}"
-    status, states = _running(read_status(admin, name, topics)), dict[TopicPartition, Verified]()
+    status = _running(read_status(admin, name, topics))
+    states = dict[TopicPartition, Verified]()
     _update(states, admin, name, report)
-    standstill, shown, troubles = Standstill(stalled_s), 0, set[str]()
-    with observer.progress("comparing records", sum(one.end_offset - one.start_offset for one in states.values())) as advance:
+    standstill = Standstill(stalled_s)
+    shown = 0
+    troubles = set[str]()
+    with observer.progress(
+        "comparing records", sum(state.end_offset - state.start_offset for state in states.values())
+    ) as advance:
         while not _is_over(status, states):
-            compared = sum(one.offset - one.start_offset for one in states.values())
+            compared = sum(state.offset - state.start_offset for state in states.values())
             advance(compared - shown)
             _show_troubles(status, troubles, observer)
-            if standstill.is_over((shown := compared, sum(one.is_finished for one in states.values()))):
-                problems = [f"{place}: {one.problem}" for place, one in states.items() if one.problem and not one.is_finished]
+            if standstill.is_over((shown := compared, sum(state.is_finished for state in states.values()))):
+                problems = [
+                    f"{partition}: {state.problem}"
+                    for partition, state in states.items()
+                    if state.problem and not state.is_finished
+                ]
                 raise Stalled(f"the records of mirror {name!r} cannot be compared:").with_details(status.troubles() or problems)
             time.sleep(POLL_S)
             status = _running(status_of(admin, name).of(topics))
             _update(states, admin, name, report)
-    return [states[place] for place in sorted(states) if states[place].is_finished]
+    return [states[partition] for partition in sorted(states) if states[partition].is_finished]
 
 
 def record_differences(partitions: Sequence[Verified]) -> list[str]:
     """Return a sentence for each partition whose records differ from the source's."""
-    return [f"{one.place}: {one.difference}" for one in partitions if one.difference]
+    return [f"{partition.place}: {partition.difference}" for partition in partitions if partition.difference]
 
 
 def _show_troubles(status: Status, shown: set[str], observer: Observer) -> None:
@@ -96,16 +107,16 @@ def _running(status: Status) -> Status:
 
 def _update(states: dict[TopicPartition, Verified], admin: Admin, name: str, report: str) -> None:
     """Merge the nodes' latest verification reports into `states`. A finished result is kept."""
-    for node, found in reports_of(admin, name, report).items():
-        if found is None:
+    for node, entries in reports_of(admin, name, report).items():
+        if entries is None:
             raise Unsupported(f"node {node} runs a version that cannot compare a mirror with its source")
-        for one in (typed(Verified, item) for item in found):
-            if one.place not in states or not states[one.place].is_finished:
-                states[one.place] = one
+        for state in (typed(Verified, item) for item in entries):
+            if state.place not in states or not states[state.place].is_finished:
+                states[state.place] = state
 
 
 def _is_over(status: Status, states: dict[TopicPartition, Verified]) -> bool:
     """Return whether all partitions are reported, and each is verified, stopped or ending."""
     is_complete = bool(status.synced_ms_ago) and len(status.partitions) >= sum(status.topics.values())
-    finished = {place for place, one in states.items() if one.is_finished}
-    return is_complete and all(one.place in finished or one.state in ("stopped", "ending") for one in status.partitions)
+    finished = {partition for partition, state in states.items() if state.is_finished}
+    return is_complete and all(copy.place in finished or copy.state in ("stopped", "ending") for copy in status.partitions)

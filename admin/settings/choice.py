@@ -72,7 +72,8 @@ def choose(
     """
     overrides = overrides or {}
     if ADDRESSES in overrides:
-        addresses, are_given = overrides[ADDRESSES], True
+        addresses = overrides[ADDRESSES]
+        are_given = True
     if source is None and not are_given and (profiles := Profiles.load()).current:
         source = PropertySource(profiles.current, is_option=False, is_profile=True)
     properties = {**combined(source.read() if source else {}, source is not None and source.is_option, os.environ), **overrides}

@@ -125,13 +125,13 @@ class GivenTokens:
         """Forget a refused token and all expired ones, and return whether another token is left."""
         with self._lock:
             self._given = {
-                text: one for text, one in self._given.items() if text != refused.text and one.expires_at > time.time()
+                text: token for text, token in self._given.items() if text != refused.text and token.expires_at > time.time()
             }
             self._choose()
             return bool(self._given)
 
     def _choose(self) -> None:
-        self.held = max(self._given.values(), key=lambda one: one.expires_at, default=self.held)
+        self.held = max(self._given.values(), key=lambda token: token.expires_at, default=self.held)
 
     def token(self) -> Token:
         return self.held

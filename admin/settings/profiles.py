@@ -40,10 +40,11 @@ class Profiles:
         except OSError as error:
             raise InvalidInput(f"cannot read {path}: {error.strerror}") from error
         content = read_toml(path)
-        current, tables = content.pop("current", ""), content.pop("profiles", {})
-        if content or not isinstance(tables, dict) or not all(isinstance(held, dict) for held in tables.values()):
+        current = content.pop("current", "")
+        tables = content.pop("profiles", {})
+        if content or not isinstance(tables, dict) or not all(isinstance(table, dict) for table in tables.values()):
             raise InvalidInput(f"{path}: expected only `current`, and a table [profiles.NAME] for each profile")
-        return cls(path, str(current), {name: dict(_flat(held)) for name, held in tables.items()})
+        return cls(path, str(current), {name: dict(_flat(table)) for name, table in tables.items()})
 
     def get(self, name: str) -> Mapping[str, str]:
         """Return the properties of a profile. Raises NotFound for a profile that does not exist."""

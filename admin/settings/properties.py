@@ -33,12 +33,12 @@ def parse_properties(text: str) -> dict[str, str]:
 
     Unescaped blanks around a value are removed. If a name occurs twice, the last value counts.
     """
-    found = {}
+    properties = {}
     for line in _logical_lines(text):
         match = ENTRY.fullmatch(line)
         assert match is not None  # each part may be empty
-        found[_unescaped(match[1])] = _unescaped(_trimmed(match[2]))
-    return found
+        properties[_unescaped(match[1])] = _unescaped(_trimmed(match[2]))
+    return properties
 
 
 def _trimmed(value: str) -> str:
@@ -52,21 +52,21 @@ def _logical_lines(text: str) -> Iterator[str]:
 
     A backslash at the end of a line continues it.
     """
-    held = ""
+    logical_line = ""
     for line in re.split(r"\r\n|[\r\n]", text):
         stripped = line.lstrip()
-        if not held and (not stripped or stripped[0] in "#!"):
+        if not logical_line and (not stripped or stripped[0] in "#!"):
             continue
-        held += stripped
-        if held.startswith(LOGIN):  # nobody sees a blank behind the backslash, and here it has no other meaning
-            held = held.rstrip() if held.rstrip().endswith("\\") else held
-        if (len(held) - len(held.rstrip("\\"))) % 2:
-            held = held[:-1]
+        logical_line += stripped
+        if logical_line.startswith(LOGIN):  # nobody sees a blank behind the backslash, and here it has no other meaning
+            logical_line = logical_line.rstrip() if logical_line.rstrip().endswith("\\") else logical_line
+        if (len(logical_line) - len(logical_line.rstrip("\\"))) % 2:
+            logical_line = logical_line[:-1]
         else:
-            yield held
-            held = ""
-    if held:
-        yield held
+            yield logical_line
+            logical_line = ""
+    if logical_line:
+        yield logical_line
 
 
 def _unescaped(text: str) -> str:
@@ -82,13 +82,13 @@ def parse_login(text: str) -> dict[str, str]:
     """Parse the options of a login module: `MODULE required username="alice" password="...";`. Raises PropertyError."""
     module = LOGIN_MODULE.fullmatch(LOGIN_COMMENT.sub(lambda match: match[1] or " ", text).strip())
     rest = module[1].removesuffix(";") if module else ""
-    found = {}
+    options = {}
     while option := LOGIN_OPTION.match(rest):
-        found[option[1]] = option[3] if option[2] is None else _unescaped(option[2][1:-1])
+        options[option[1]] = option[3] if option[2] is None else _unescaped(option[2][1:-1])
         rest = rest[option.end() :]
     if module is None or rest.strip():
         raise PropertyError('sasl.jaas.config is not MODULE required username="..." password="...";')
-    return found
+    return options
 
 
 def without_password(urls: str) -> str:

@@ -156,16 +156,18 @@ def relevant(given: Mapping[str, str]) -> dict[str, str]:
 
     counting = [name for name in NAMES if name not in WITHOUT_EFFECT]
     for name in given:
-        if name not in (*NAMES, *UNSUPPORTED, *SIMILAR) and not name.endswith(tuple(f".{one}" for one in NAMES)):
+        if name not in (*NAMES, *UNSUPPORTED, *SIMILAR) and not name.endswith(tuple(f".{known_name}" for known_name in NAMES)):
             for meant in difflib.get_close_matches(re.sub("[_-]", ".", name.lower()), counting, 1, TYPO_SIMILARITY):
                 raise PropertyError(f"unknown property {name!r}; did you mean {meant!r}?")
-    found = canonical({name: value for name, value in given.items() if name in NAMES or name in UNSUPPORTED})
-    found = {name: value if name in SECRETS else value.strip() for name, value in found.items()}
-    if found.get(HOST_CHECK) == "":  # as Java turns it off; a profile keeps no empty values
-        found[HOST_CHECK] = "none"
-    if ADDRESSES in found:
-        found[ADDRESSES] = ",".join(one.strip().rpartition("://")[2] for one in found[ADDRESSES].split(",") if one.strip())
-    return found
+    properties = canonical({name: value for name, value in given.items() if name in NAMES or name in UNSUPPORTED})
+    properties = {name: value if name in SECRETS else value.strip() for name, value in properties.items()}
+    if properties.get(HOST_CHECK) == "":  # as Java turns it off; a profile keeps no empty values
+        properties[HOST_CHECK] = "none"
+    if ADDRESSES in properties:
+        properties[ADDRESSES] = ",".join(
+            address.strip().rpartition("://")[2] for address in properties[ADDRESSES].split(",") if address.strip()
+        )
+    return properties
 
 
 def canonical(given: Mapping[str, str]) -> dict[str, str]:
@@ -180,11 +182,13 @@ def canonical(given: Mapping[str, str]) -> dict[str, str]:
     for name in STORE_TYPES:
         if given.get(name, "PEM").upper() != "PEM":
             raise PropertyError(f"{name} is {given[name]}; allowed is PEM; docs/security.md says how to convert a store")
-    found = {OTHER_NAMES.get(name, name): value for name, value in given.items() if name not in (*STORE_TYPES, *WITHOUT_EFFECT)}
-    login = parse_login(found.pop(LOGIN)) if LOGIN in found else {}
+    properties = {
+        OTHER_NAMES.get(name, name): value for name, value in given.items() if name not in (*STORE_TYPES, *WITHOUT_EFFECT)
+    }
+    login = parse_login(properties.pop(LOGIN)) if LOGIN in properties else {}
     if pairs := [f"{name.removeprefix(EXTENSION_OPTION)}={login[name]}" for name in login if name.startswith(EXTENSION_OPTION)]:
-        found[EXTENSIONS] = ",".join(pairs)
-    return found | {name: login[option] for option, name in LOGIN_NAMES.items() if option in login}
+        properties[EXTENSIONS] = ",".join(pairs)
+    return properties | {name: login[option] for option, name in LOGIN_NAMES.items() if option in login}
 
 
 def read_security(properties: Mapping[str, str], *, has_login: bool = True) -> Security:
@@ -221,10 +225,11 @@ def servers_of(given: "str | Sequence[str] | Mapping[str, object] | Servers") ->
     if isinstance(given, Servers):
         return given
     named = given if isinstance(given, Mapping) else {ADDRESSES: given}
-    properties = relevant({name: as_text(one) for name, one in named.items() if one is not None})
+    properties = relevant({name: as_text(value) for name, value in named.items() if value is not None})
     if not properties.get(ADDRESSES):
         raise PropertyError(f"{ADDRESSES} is missing")
-    registry, login = properties.get(REGISTRY, ""), properties.get(REGISTRY_LOGIN, "")
+    registry = properties.get(REGISTRY, "")
+    login = properties.get(REGISTRY_LOGIN, "")
     return Servers(properties[ADDRESSES], read_security(properties), registry, login)
 
 
@@ -237,10 +242,10 @@ def _one_of(properties: Mapping[str, str], name: str, allowed: Iterable[str], de
 
 
 def _extensions(text: str) -> tuple[tuple[str, str], ...]:
-    found = [EXTENSION.fullmatch(pair.strip()) for pair in text.split(",") if pair.strip()]
-    if not all(found):
+    matches = [EXTENSION.fullmatch(pair.strip()) for pair in text.split(",") if pair.strip()]
+    if not all(matches):
         raise PropertyError(f"{EXTENSIONS} is not NAME=VALUE,... in ASCII, with names that have only letters and are not auth")
-    return tuple((one[1], one[2]) for one in found if one)
+    return tuple((match[1], match[2]) for match in matches if match)
 
 
 def _verifies_host(algorithm: str) -> bool:
@@ -325,11 +330,11 @@ def _token_for_librdkafka(security: Security) -> Token:
 
     A server's poll must neither wait for the provider nor fail. While a token is expired, librdkafka requests it again.
     """
-    if security.tokens is None or (held := security.tokens.held) is None:
+    if security.tokens is None or (token := security.tokens.held) is None:
         return token_source(security).token()
     if isinstance(security.tokens, GivenTokens):  # the cluster may refuse it before it expires
-        return Token(held.text, time.time() + TOKEN_POLL_S)
-    return Token(held.text, max(held.expires_at, time.time() + TOKEN_POLL_S))
+        return Token(token.text, time.time() + TOKEN_POLL_S)
+    return Token(token.text, max(token.expires_at, time.time() + TOKEN_POLL_S))
 
 
 def without_secrets(properties: Mapping[str, str]) -> dict[str, str]:
@@ -354,8 +359,8 @@ def librdkafka_settings(security: Security) -> dict[str, Any]:
             "ssl.endpoint.identification.algorithm": "https" if security.verifies_host else "none",
         }
     if security.uses_sasl and security.mechanism == OAUTHBEARER:
-        more = ("", dict(security.extensions)) if security.extensions else ()  # the first is a principal, which is not sent
-        settings |= {"sasl.mechanism": OAUTHBEARER, "oauth_cb": lambda _config: (*_token_for_librdkafka(security), *more)}
+        extra = ("", dict(security.extensions)) if security.extensions else ()  # the first is a principal, which is not sent
+        settings |= {"sasl.mechanism": OAUTHBEARER, "oauth_cb": lambda _config: (*_token_for_librdkafka(security), *extra)}
     elif security.uses_sasl:
         settings |= {
             "sasl.mechanism": security.mechanism,

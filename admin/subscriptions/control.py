@@ -111,7 +111,8 @@ def create(admin: Admin, spec: SubscriptionSpec) -> str:
     The subscription is first stored as paused: that reserves its name, and checks the permissions.
     """
     _check_name_is_free(admin, spec.name)
-    topic, secret = admin.topics.describe(spec.topic), spec.secret or _new_secret()
+    topic = admin.topics.describe(spec.topic)
+    secret = spec.secret or _new_secret()
     check_group_settings(admin.configs, spec.name, spec.group_settings())
     settings = {"id": secrets.token_hex(16), **_bound_to(topic), **spec.endpoint.settings(), SECRET: secret, "state": PAUSED}
     admin.configs.alter(resource_of(spec.name), settings)
@@ -130,9 +131,9 @@ def alter(admin: Admin, name: str, endpoint: Endpoint) -> None:
 
     The position, the state and the secret stay. A user that gives the URL becomes the owner.
     """
-    held = read_subscription(admin, name)
+    subscription = read_subscription(admin, name)
     ended = {OUTAGE: None} if endpoint.url else {}
-    admin.configs.alter(resource_of(name), {"topic": held.topic, **ended, **endpoint.settings()})
+    admin.configs.alter(resource_of(name), {"topic": subscription.topic, **ended, **endpoint.settings()})
 
 
 def pause(admin: Admin, name: str) -> None:
@@ -161,16 +162,18 @@ def rotate(
     The present secret keeps signing, too, for `overlap_ms`. With 0, all old secrets stop signing. Otherwise earlier ones keep
     their overlaps. `warn` is called if the cluster cannot store them all.
     """
-    topic, secret = read_subscription(admin, name).topic, secret or _new_secret()
-    held, errors = read_secrets(admin, [name])
+    topic = read_subscription(admin, name).topic
+    secret = secret or _new_secret()
+    stored, errors = read_secrets(admin, [name])
     if errors:
         raise errors[name]
-    now_s, overlaps = time.time(), list[tuple[int, str]]()
-    if name in held and overlap_ms:
-        if held[name].current == secret:
+    now_s = time.time()
+    overlaps = list[tuple[int, str]]()
+    if name in stored and overlap_ms:
+        if stored[name].current == secret:
             raise InvalidInput(f"subscription {name!r} has this secret already")
-        earlier = [(end_ms, old) for end_ms, old in held[name].overlaps_at(now_s) if old != secret]
-        overlaps = [(round(now_s * 1000) + overlap_ms, held[name].current), *earlier]
+        earlier = [(end_ms, old) for end_ms, old in stored[name].overlaps_at(now_s) if old != secret]
+        overlaps = [(round(now_s * 1000) + overlap_ms, stored[name].current), *earlier]
     level = admin.features.level()
     if len(overlaps) > (most := OLD_SECRETS_MAX if level >= SUBSCRIPTION_ADDITIONS.level else 1):
         warn(f"subscription {name!r}: the oldest secret stops signing, because level {level} keeps {counted(most, 'old secret')}")
@@ -215,7 +218,8 @@ def _check_name_is_free(admin: Admin, name: str) -> None:
     if_permitted(lambda: subscription_names(admin))  # it explains a cluster without subscriptions
     if find_subscription(admin, name) is not None:
         raise InvalidInput(f"subscription {name!r} exists already; for a new secret, run `quorumlog subscriptions rotate {name}`")
-    if (group := admin.groups.find(name)) is not None and (group.type != SHARE or group.members):
+    group = admin.groups.find(name)
+    if group is not None and (group.type != SHARE or group.members):
         raise InvalidInput(f"the subscription needs the group {name!r}, which is used by others; choose another name")
 
 
@@ -224,16 +228,19 @@ def _prepare_group(admin: Admin, spec: SubscriptionSpec, topic: Topic) -> None:
 
     The position is stored now, so that records which are written before a gateway runs are delivered.
     """
-    places, held = topic.places(), offsets_of(admin, spec.name)
-    is_continued = spec.start is None and not held.keys().isdisjoint(places)
-    offsets = {} if is_continued else plan_reset(admin, spec.start or LATEST, places, held, round(time.time() * 1000))
-    prefix = next((one.prefix for one in admin.tenants.visible() if spec.name.startswith(one.prefix)), "")
-    letters = spec.dead_letters or f"{prefix}dlq.{spec.name.removeprefix(prefix)}"  # those of a tenant stay in its prefix
+    partitions = topic.places()
+    current = offsets_of(admin, spec.name)
+    is_continued = spec.start is None and not current.keys().isdisjoint(partitions)
+    offsets = {} if is_continued else plan_reset(admin, spec.start or LATEST, partitions, current, round(time.time() * 1000))
+    prefix = next((tenant.prefix for tenant in admin.tenants.visible() if spec.name.startswith(tenant.prefix)), "")
+    dead_letter_topic = (
+        spec.dead_letters or f"{prefix}dlq.{spec.name.removeprefix(prefix)}"
+    )  # those of a tenant stay in its prefix
     if spec.dead_letters is None:
         of_letters = KEEPING_ALL | {"errors.deadletterqueue.group.enable": "true"}
-        admin.topics.create(letters, partitions=1, configs=of_letters, exist_ok=True)
+        admin.topics.create(dead_letter_topic, partitions=1, configs=of_letters, exist_ok=True)
     # A partition without a position, as in a topic that was created again, is read from its start.
-    settings = {**spec.group_settings(), DEAD_LETTER_TOPIC: letters, "share.auto.offset.reset": "earliest"}
+    settings = {**spec.group_settings(), DEAD_LETTER_TOPIC: dead_letter_topic, "share.auto.offset.reset": "earliest"}
     admin.configs.alter(Resource.group(spec.name), settings)
     if offsets:
         admin.shares.reset(spec.name, offsets)

@@ -35,10 +35,11 @@ class Origins(NamedTuple):
 
 def read_origins(admin: Admin, subscription: str) -> Origins:
     """Read the lineage of a subscription's topic, without retries. Raises AdminError."""
-    if not (report := admin.configs.state(resource_of(subscription), LINEAGE.name)):
+    report = admin.configs.state(resource_of(subscription), LINEAGE.name)
+    if not report:
         return Origins({})
     forks = forks_in(report)
-    return Origins({str(one.topic_id): forks[:at] for at, one in enumerate(forks)} | {report["topic_id"]: forks})
+    return Origins({str(fork.topic_id): forks[:index] for index, fork in enumerate(forks)} | {report["topic_id"]: forks})
 
 
 def webhook_id(subscription: str, topic_id: UUID | str, place: tuple[int, int], record: Record, secrets: Sequence[str]) -> str:

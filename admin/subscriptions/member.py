@@ -60,7 +60,9 @@ class Locked:
     def size(self) -> int:
         """The bytes of the record's key, value and headers."""
         record = self.record
-        return len(record.key or b"") + len(record.value or b"") + sum(len(key) + len(one or b"") for key, one in record.headers)
+        return (
+            len(record.key or b"") + len(record.value or b"") + sum(len(key) + len(value or b"") for key, value in record.headers)
+        )
 
 
 @dataclass(slots=True)
@@ -84,7 +86,9 @@ class Member:
     """
 
     def __init__(self, admin: Admin, group: str, topic: str) -> None:
-        self.admin, self.group, self.id = admin, group, str(uuid4())
+        self.admin = admin
+        self.group = group
+        self.id = str(uuid4())
         self._topic = topic
         self._epoch = JOIN_EPOCH
 
@@ -106,7 +110,7 @@ class Member:
         """
         response = self._request(ApiKey.SHARE_GROUP_DESCRIBE, {"group_ids": [self.group]})
         members = checked(response.groups[0], f"group {self.group!r}").members
-        topics = [one for member in members for one in member.assignment.topic_partitions if one.topic_name == self._topic]
+        topics = [topic for member in members for topic in member.assignment.topic_partitions if topic.topic_name == self._topic]
         return {number for topic in topics for number in topic.partitions}
 
     def leave(self) -> None:
@@ -134,7 +138,8 @@ class Session:
 
     def __init__(self, member: Member, address: str, topic_id: UUID) -> None:
         """Connect to the leader. Raises AdminError."""
-        self._member, self._topic_id = member, topic_id
+        self._member = member
+        self._topic_id = topic_id
         self._connection = Connection(address, member.admin.servers.security, CLIENT_ID, CONNECT_TIMEOUT_S)
         self._partitions: frozenset[int] = frozenset()
         self._epoch = 0
@@ -159,10 +164,12 @@ class Session:
         if self._connection.is_login_due:
             self._connection.renew_login(REQUEST_TIMEOUT_S)
         renews = Acknowledgment.RENEW in acknowledgments.values()
-        batches = {number: list(_batches(number, acknowledgments)) for number in {place.partition for place in acknowledgments}}
+        batches = {
+            number: list(_batches(number, acknowledgments)) for number in {position.partition for position in acknowledgments}
+        }
         named = batches.keys() | (set(partitions) - self._partitions)
         forgotten = sorted((self._partitions | named) - set(partitions))
-        items = [{"partition_index": one, "acknowledgement_batches": batches.get(one, ())} for one in sorted(named)]
+        items = [{"partition_index": number, "acknowledgement_batches": batches.get(number, ())} for number in sorted(named)]
         demand = {"max_wait_ms": round(wait_s * 1000), "min_bytes": 1, "max_bytes": FETCH_BYTES_MAX, "max_records": records_max}
         body = {
             "group_id": self._member.group,
@@ -177,7 +184,8 @@ class Session:
         }
         response = self._connection.send(Request(ApiKey.SHARE_FETCH, body, WITH_RENEWAL), wait_s + 2 * REQUEST_TIMEOUT_S)
         checked(response, f"group {self._member.group!r}")
-        self._partitions, self._epoch = frozenset(partitions), self._epoch % (2**31 - 1) + 1
+        self._partitions = frozenset(partitions)
+        self._epoch = self._epoch % (2**31 - 1) + 1
         return _answer(response)
 
     def close(self) -> None:
@@ -186,7 +194,7 @@ class Session:
 
 def _batches(partition: int, acknowledgments: Mapping[RecordPosition, Acknowledgment]) -> Iterator[dict[str, object]]:
     """Yield an acknowledgment batch for each run of adjacent offsets of a partition with the same acknowledgment."""
-    ordered = sorted((place.offset, kind) for place, kind in acknowledgments.items() if place.partition == partition)
+    ordered = sorted((position.offset, kind) for position, kind in acknowledgments.items() if position.partition == partition)
     for (_, kind), run in groupby(enumerate(ordered), lambda item: (item[1][0] - item[0], item[1][1])):
         offsets = [offset for _, (offset, _) in run]
         yield {"first_offset": offsets[0], "last_offset": offsets[-1], "acknowledge_types": [int(kind)]}
@@ -194,12 +202,12 @@ def _batches(partition: int, acknowledgments: Mapping[RecordPosition, Acknowledg
 
 def _answer(response: Struct) -> Answer:
     answer = Answer(response.acquisition_lock_timeout_ms / 1000)
-    for one in (partition for topic in response.responses for partition in topic.partitions):
-        subject = f"partition {one.partition_index}"
-        refused = Refused(one.acknowledge_error_code, one.acknowledge_error_message, subject)
-        if error := error_in(one, subject) or (refused if one.acknowledge_error_code else None):
-            answer.errors[one.partition_index] = error
-        _add_records(answer, one.partition_index, one.records or b"", one.acquired_records)
+    for result in (partition for topic in response.responses for partition in topic.partitions):
+        subject = f"partition {result.partition_index}"
+        refused = Refused(result.acknowledge_error_code, result.acknowledge_error_message, subject)
+        if error := error_in(result, subject) or (refused if result.acknowledge_error_code else None):
+            answer.errors[result.partition_index] = error
+        _add_records(answer, result.partition_index, result.records or b"", result.acquired_records)
     return answer
 
 
@@ -208,11 +216,12 @@ def _add_records(answer: Answer, partition: int, data: bytes, acquired: Sequence
 
     An acquired offset without a record is settled as a gap, or as rejected if its batch cannot be decoded.
     """
-    attempts = {offset: one.delivery_count for one in acquired for offset in range(one.first_offset, one.last_offset + 1)}
+    attempts = {offset: span.delivery_count for span in acquired for offset in range(span.first_offset, span.last_offset + 1)}
     offsets = sorted(attempts)
     for position, header in iterate_headers(data):
         inside = offsets[bisect_left(offsets, header.base_offset) : bisect_left(offsets, header.next_offset)]
-        batch, absence = memoryview(data)[position:], Acknowledgment.GAP
+        batch = memoryview(data)[position:]
+        absence = Acknowledgment.GAP
         try:
             for record in (
                 () if header.is_control else records_at(batch, header, attempts, decompressed_bytes_max=DECOMPRESSED_BYTES_MAX)

@@ -43,7 +43,7 @@ class Status:
 
 
 def statuses_of(admin: Admin, subscriptions: Sequence[Subscription]) -> list[Status]:
-    return in_parallel(lambda one: status_of(admin, one), subscriptions)
+    return in_parallel(lambda subscription: status_of(admin, subscription), subscriptions)
 
 
 def status_of(admin: Admin, subscription: Subscription) -> Status:
@@ -51,10 +51,10 @@ def status_of(admin: Admin, subscription: Subscription) -> Status:
     settings = values_of(admin.configs.describe(Resource.group(name)))
     groups = if_permitted(lambda: admin.groups.find_each([name]))
     group = groups[name] if groups else None
-    lags = [one.lag for place, one in admin.shares.starts([name])[name].items() if place.topic == subscription.topic]
+    lags = [start.lag for partition, start in admin.shares.starts([name])[name].items() if partition.topic == subscription.topic]
     if any(lags) and (records := admin.shares.unfinished(name).get(subscription.topic)) is not None:
         lags = [records]  # without the offsets that have no record
-    deliveries = [one for one in admin.shares.deliveries(name) if one.topic == subscription.topic] if group else []
+    deliveries = [part for part in admin.shares.deliveries(name) if part.topic == subscription.topic] if group else []
     return Status(
         name=name,
         topic=subscription.topic,
@@ -69,9 +69,9 @@ def status_of(admin: Admin, subscription: Subscription) -> Status:
         dead_letters=settings[DEAD_LETTER_TOPIC] or None,
         gateways=len(group.members if group else ()) if groups else None,
         backlog=sum(lag or 0 for lag in lags) if lags and None not in lags else None,
-        in_flight=sum(one.in_flight for one in deliveries),
-        backing_off=sum(one.backing_off for one in deliveries),
-        failed=sum(one.failed for one in deliveries),
+        in_flight=sum(part.in_flight for part in deliveries),
+        backing_off=sum(part.backing_off for part in deliveries),
+        failed=sum(part.failed for part in deliveries),
         last_failure=subscription.last_failure,
         needs_authorization=subscription.needs_authorization,
         owner=subscription.principal,

@@ -80,7 +80,11 @@ class Secrets:
 
     def overlaps_at(self, now_s: float) -> list[tuple[int, str]]:
         """Return the old secrets that still sign, as pairs of the expiry in Unix milliseconds and the secret."""
-        return [(end_ms, one) for end_ms, one in ((self.old_until_ms, self.old), *self.older) if one and now_s * 1000 < end_ms]
+        return [
+            (end_ms, secret)
+            for end_ms, secret in ((self.old_until_ms, self.old), *self.older)
+            if secret and now_s * 1000 < end_ms
+        ]
 
     def valid_at(self, now_s: float) -> list[str]:
         """Return all secrets that sign at this time, the current one first."""
@@ -94,7 +98,7 @@ def resource_of(name: str) -> Resource:
 def subscription_names(admin: Admin) -> list[str]:
     """Return the names of all subscriptions. Needs DESCRIBE_CONFIGS for the cluster."""
     try:
-        return [one.name for one in admin.configs.resources(Kind.SUBSCRIPTION)]
+        return [resource.name for resource in admin.configs.resources(Kind.SUBSCRIPTION)]
     except AdminError as error:
         if isinstance(error, Unsupported) or error.code is ErrorCode.unsupported_version:
             raise Unsupported("this cluster has no push subscriptions: they need quorumlog 0.3") from None
@@ -103,33 +107,37 @@ def subscription_names(admin: Admin) -> list[str]:
 
 def visible_subscriptions(admin: Admin) -> list[Subscription]:
     """Return the subscriptions that the user may describe, in the order of their names."""
-    if (names := if_permitted(lambda: subscription_names(admin))) is None:
-        names = [one.id for one in admin.groups.all().values() if one.type == SHARE]
-    found, errors = read_subscriptions(admin, names)
+    names = if_permitted(lambda: subscription_names(admin))
+    if names is None:
+        names = [listing.id for listing in admin.groups.all().values() if listing.type == SHARE]
+    subscriptions, errors = read_subscriptions(admin, names)
     if failed := [error for error in errors.values() if not error.is_not_permitted]:
         raise failed[0]
-    return list(found.values())
+    return list(subscriptions.values())
 
 
 def read_subscriptions(admin: Admin, names: Iterable[str]) -> tuple[dict[str, Subscription], dict[str, AdminError]]:
     """Read the named subscriptions. Return those that exist, and the errors of those that cannot be read."""
     described, errors = partly(lambda: admin.configs.describe_all(map(resource_of, names)))
-    found = {one.name: _subscription(one.name, values_of(settings)) for one, settings in described.items() if settings}
-    return found, {one.name: error for one, error in errors.items()}
+    subscriptions = {
+        resource.name: _subscription(resource.name, values_of(settings)) for resource, settings in described.items() if settings
+    }
+    return subscriptions, {resource.name: error for resource, error in errors.items()}
 
 
 def find_subscription(admin: Admin, name: str) -> Subscription | None:
-    found, errors = read_subscriptions(admin, [name])
+    subscriptions, errors = read_subscriptions(admin, [name])
     if errors:
         raise errors[name]
-    return found.get(name)
+    return subscriptions.get(name)
 
 
 def read_subscription(admin: Admin, name: str) -> Subscription:
     """Read one subscription. Raises NotFound, with a similar name if there is one."""
-    if (found := find_subscription(admin, name)) is None:
-        raise NotFound(unknown("subscription", name, [one.name for one in visible_subscriptions(admin)]))
-    return found
+    subscription = find_subscription(admin, name)
+    if subscription is None:
+        raise NotFound(unknown("subscription", name, [visible.name for visible in visible_subscriptions(admin)]))
+    return subscription
 
 
 def read_secrets(admin: Admin, names: Iterable[str]) -> tuple[dict[str, Secrets], dict[str, AdminError]]:
@@ -137,8 +145,8 @@ def read_secrets(admin: Admin, names: Iterable[str]) -> tuple[dict[str, Secrets]
 
     Needs ALTER_CONFIGS and READ for the groups.
     """
-    found, errors = read_with_secrets(admin, names)
-    return {name: secrets for name, (_, secrets) in found.items()}, errors
+    pairs, errors = read_with_secrets(admin, names)
+    return {name: secrets for name, (_, secrets) in pairs.items()}, errors
 
 
 def read_with_secrets(
@@ -149,9 +157,11 @@ def read_with_secrets(
     Both come from one response, so the Authorization header belongs to the URL. The permissions are those of `read_secrets`.
     """
     described, errors = partly(lambda: admin.configs.describe_all(map(resource_of, names), SUBSCRIPTION_SETTINGS.keys()))
-    values = {one.name: values_of(settings) for one, settings in described.items()}
-    found = {name: (_subscription(name, one), _secrets(one)) for name, one in values.items() if one.get(SECRET)}
-    return found, {one.name: error for one, error in errors.items()}
+    values = {resource.name: values_of(settings) for resource, settings in described.items()}
+    pairs = {
+        name: (_subscription(name, settings), _secrets(settings)) for name, settings in values.items() if settings.get(SECRET)
+    }
+    return pairs, {resource.name: error for resource, error in errors.items()}
 
 
 def report_failure(admin: Admin, subscription: Subscription, reason: str, *, disables: bool = False) -> None:
@@ -178,7 +188,9 @@ def _report(admin: Admin, subscription: Subscription, values: Mapping[str, str |
 
 
 def _secrets(values: Mapping[str, str]) -> Secrets:
-    older = tuple((int(end_ms), secret) for end_ms, secret in (one.split(":") for one in values.get(OLDER_SECRETS, "").split()))
+    older = tuple(
+        (int(end_ms), secret) for end_ms, secret in (entry.split(":") for entry in values.get(OLDER_SECRETS, "").split())
+    )
     return Secrets(values[SECRET], values[OLD_SECRET], int(values[OLD_UNTIL]), older, values.get(AUTHORIZATION, ""))
 
 
