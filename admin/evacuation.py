@@ -119,9 +119,8 @@ def wait_until_empty(
 
 def obstacle(state: State, node_id: int) -> str | None:
     """Return the reason why no replica of the node is being copied, or None if one is."""
-    degraded = [
-        entry for entry in state.summary.not_whole if node_id in entry.replicas
-    ]  # a replica that is copied is not in sync
+    # A replica that is being copied is not in sync, so its partition is among these.
+    degraded = [entry for entry in state.summary.not_whole if node_id in entry.replicas]
     targets = [set(move.adding) for entry in degraded if entry.leader is not None and (move := state.moves.get(entry.partition))]
     if any(adding <= state.up for adding in targets):
         return None

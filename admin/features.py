@@ -80,9 +80,8 @@ class Features:
         """Return the cluster's feature levels, and the levels that each node supports. All brokers in service must respond."""
         nodes = self._transport.persist(lambda: {node: self._of(node) for node in read_metadata(self._transport, ()).brokers})
         newest = max(nodes.values(), key=len, default={})
-        by_node = {
-            node: features.get(FEATURE, Feature(1, 1, 1)) for node, features in nodes.items()
-        }  # version 0.1 does not list it
+        # A node of version 0.1 does not list the feature.
+        by_node = {node: features.get(FEATURE, Feature(1, 1, 1)) for node, features in nodes.items()}
         return Levels(dict(sorted(newest.items())), {node: (feature.least, feature.most) for node, feature in by_node.items()})
 
     def is_quorumlog(self) -> bool:

@@ -246,9 +246,8 @@ class Queues:
         try:
             self._topics.check_create(name, partitions=partitions + 1, configs=configs)
         except Refused as error:
-            if (
-                error.code is not ErrorCode.topic_already_exists and self._topics.find(dead_letter_topic) is None
-            ):  # no concurrent creation
+            # The refusal counts only if no other worker is creating the queue at the same time.
+            if error.code is not ErrorCode.topic_already_exists and self._topics.find(dead_letter_topic) is None:
                 reason = f"queue {name!r} needs {partitions + 1} partitions, with that of {dead_letter_topic}: {error.message}"
                 raise Refused(error.code, reason) from None
 

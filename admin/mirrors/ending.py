@@ -197,7 +197,7 @@ def preview_failover(admin: Admin, name: str) -> Ending:
 
 
 def _failover(admin: Admin, status: Status, requested_s: float) -> Ending:
-    """Build the report of a failover, which says what may be missing. `asked_s` is when the status was requested."""
+    """Build the report of a failover, which says what may be missing. `requested_s` is when the status was requested."""
     if status.state == ENDED:
         return _ending(admin, status)
     synced = [*status.synced_ms_ago.values(), *status.positions_ms_ago.values()]

@@ -58,7 +58,7 @@ def _logical_lines(text: str) -> Iterator[str]:
         if not logical_line and (not stripped or stripped[0] in "#!"):
             continue
         logical_line += stripped
-        if logical_line.startswith(LOGIN):  # nobody sees a blank behind the backslash, and here it has no other meaning
+        if logical_line.startswith(LOGIN):  # a blank after the backslash is invisible, and has no other meaning here
             logical_line = logical_line.rstrip() if logical_line.rstrip().endswith("\\") else logical_line
         if (len(logical_line) - len(logical_line.rstrip("\\"))) % 2:
             logical_line = logical_line[:-1]

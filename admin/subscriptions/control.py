@@ -232,10 +232,9 @@ def _prepare_group(admin: Admin, spec: SubscriptionSpec, topic: Topic) -> None:
     current = offsets_of(admin, spec.name)
     is_continued = spec.start is None and not current.keys().isdisjoint(partitions)
     offsets = {} if is_continued else plan_reset(admin, spec.start or LATEST, partitions, current, round(time.time() * 1000))
+    # The dead-letter topic of a tenant's subscription stays in the tenant's prefix.
     prefix = next((tenant.prefix for tenant in admin.tenants.visible() if spec.name.startswith(tenant.prefix)), "")
-    dead_letter_topic = (
-        spec.dead_letters or f"{prefix}dlq.{spec.name.removeprefix(prefix)}"
-    )  # those of a tenant stay in its prefix
+    dead_letter_topic = spec.dead_letters or f"{prefix}dlq.{spec.name.removeprefix(prefix)}"
     if spec.dead_letters is None:
         of_letters = KEEPING_ALL | {"errors.deadletterqueue.group.enable": "true"}
         admin.topics.create(dead_letter_topic, partitions=1, configs=of_letters, exist_ok=True)
