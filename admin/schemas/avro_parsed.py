@@ -1,4 +1,4 @@
-"""An Avro schema as fastavro needs it, and the data of records as its reader can take them safely."""
+"""Parses Avro schemas for fastavro, and checks data before fastavro's reader gets it."""
 
 import io
 import json
@@ -15,16 +15,17 @@ AROUND = "quorumlog_payload"
 
 
 class _Reading(Effort):
-    """fastavro makes an object of each item, also if it has no bytes."""
+    """A work budget that limits the number of zero-byte items, because fastavro creates an object for each of them."""
 
     def pass_over(self, count: int) -> None:
         self.spend(count * UNITS_MAX // EMPTY_ITEMS_MAX)
 
 
 class ParsedAvro:
-    """`schema` is a record whose one field, `value`, has the given type.
+    """An Avro schema that is parsed for fastavro, together with the schemas that it uses.
 
-    Such a record is encoded like its field, and only a record remembers the types of others.
+    `schema` is a wrapper record whose one field, `value`, has the given type. Such a record is encoded like its field, and only a
+    record remembers the types of other schemas.
     """
 
     def __init__(self, text: str, used: Mapping[str, str]) -> None:
@@ -39,10 +40,10 @@ class ParsedAvro:
         self._checked = AvroSchema(text, used.items()) if _is_unbounded(self.names) else None
 
     def readable(self, data: bytes) -> bytes:
-        """The data for fastavro's reader. Raises ValueError.
+        """Check Avro data, and return it in a form that fastavro can read safely. Raises ValueError.
 
-        That reader recurses in C, and deep data would overflow the stack. Only a schema that contains itself can have such data.
-        It would also make a billion nulls of five bytes.
+        fastavro recurses in C, so deeply nested data of a recursive schema would overflow the stack. It would also create a
+        billion nulls from five bytes.
         """
         if self.is_bytes:  # Confluent's serializers write them without their length
             import fastavro
@@ -58,7 +59,7 @@ class ParsedAvro:
 
 
 def _is_unbounded(names: Mapping[str, Any]) -> bool:
-    """Whether a type contains itself, or is an array of items without bytes."""
+    """Return whether one of the named types contains itself, or has an array of items that take no bytes."""
     try:
         order = [*TopologicalSorter({name: set(_named_in(one.get("fields", []))) for name, one in names.items()}).static_order()]
     except CycleError:
@@ -82,7 +83,7 @@ def _is_unbounded(names: Mapping[str, Any]) -> bool:
 
 
 def _named_in(schema: Any) -> Iterator[str]:
-    """The names of the types that a type, a field or a list of them uses directly."""
+    """Yield the names of the types that a type, a field or a list of them uses directly."""
     if isinstance(schema, str):
         yield schema
     elif isinstance(schema, list):

@@ -1,4 +1,7 @@
-"""Values of Avro as JSON, and back. The library has its own types for bytes, numbers and times."""
+"""Converts Avro values between JSON and the Python types that fastavro uses for bytes, decimals and times.
+
+The library has its own types for bytes, numbers and times.
+"""
 
 import datetime
 import json
@@ -22,14 +25,17 @@ KINDS: Mapping[str, type | tuple[type, ...]] = {
 
 
 def spelled(value: Any) -> str:
-    """What JSON does not have, for `json.dumps`."""
+    """Return the string for a value that JSON lacks, such as bytes, a time or a decimal. Pass it as `default` to `json.dumps`."""
     if isinstance(value, bytes):
         return value.decode("latin-1")
     return value.isoformat() if hasattr(value, "isoformat") else str(value)
 
 
 def native(value: Any, schema: Any, names: Names) -> Any:
-    """The value for the library. One that does not fit stays as it is: the library says what is wrong."""
+    """Convert a JSON value to the Python value that fastavro expects for the schema.
+
+    Raises ValueError for a number or string that is invalid for its type. Other mismatches are left for fastavro to report.
+    """
     schema = names.get(schema, schema) if isinstance(schema, str) else schema
     if isinstance(schema, list):
         fitting = next((branch for branch in schema if _fits(value, branch, names)), None)
@@ -55,14 +61,14 @@ def native(value: Any, schema: Any, names: Names) -> Any:
 
 
 def _refuse_number_as_decimal(value: Any, schemas: list[Any], names: Names) -> None:
-    """A number of JSON may have been rounded already. Raises ValueError."""
+    """Raise ValueError if a JSON number is given for a decimal, because it may have been rounded already."""
     defined = (names.get(one) if isinstance(one, str) else one for one in schemas)
     if type(value) in (int, float) and any(isinstance(one, dict) and one.get("logicalType") == "decimal" for one in defined):
         raise ValueError(f'a decimal is written as a text, so that it keeps its digits: "{value}"')
 
 
 def _from_text(value: str, kind: str, logical: str | None) -> Any:
-    """Raises ValueError."""
+    """Convert a JSON string to the decimal, time or bytes that its Avro type requires. Raises ValueError."""
     match logical:
         case "decimal":
             return Decimal(value)
@@ -75,7 +81,7 @@ def _from_text(value: str, kind: str, logical: str | None) -> Any:
 
 
 def _fits(value: Any, schema: Any, names: Names) -> bool:
-    """Whether a value of JSON can be meant for this branch of a union."""
+    """Return whether a JSON value can be meant for this branch of a union."""
     schema = names.get(schema, schema) if isinstance(schema, str) else schema
     kind = schema["type"] if isinstance(schema, dict) else schema
     if isinstance(value, bool) and kind != "boolean":

@@ -1,4 +1,4 @@
-"""Whether the schemas of a directory may follow earlier ones. Nothing here needs a registry: the rules are those of `registry/`.
+"""Checks whether the schemas of a directory are compatible with earlier versions, by the rules of `registry/` but offline.
 
 Directory, State of the earlier schemas -> check -> an Outcome for each schema
 """
@@ -45,7 +45,7 @@ NAMES = {"AVRO": "Avro", "PROTOBUF": "Protobuf", "JSON": "JSON Schema"}
 
 @dataclass(frozen=True, slots=True)
 class Problem:
-    """`rule` is a word for programs, such as TYPE_MISMATCH."""
+    """An error or a warning about a schema. `rule` identifies its kind for programs, such as TYPE_MISMATCH."""
 
     rule: str
     text: str
@@ -55,6 +55,8 @@ class Problem:
 
 @dataclass(frozen=True, slots=True)
 class Outcome:
+    """The result of checking one schema: its status, such as "compatible" or "invalid", and its problems."""
+
     subject: str
     path: str
     status: str
@@ -62,14 +64,15 @@ class Outcome:
 
 
 class NoOpinion(Exception):
-    """The registry cannot judge new schemas."""
+    """The registry cannot check the compatibility of a new schema."""
 
 
-# What the registry says of a schema that it can judge itself: None if it has the schema, otherwise why it refuses it.
+# The registry's own check of a schema: None if it has the schema, otherwise the reasons to refuse it, if any.
 SecondOpinion = Callable[[str, Schema], list[str] | None]
 
 
 def numbered(version: int) -> str:
+    """Return the name of a version in messages, such as "version 3"."""
     return f"version {version}"
 
 
@@ -80,10 +83,11 @@ def check(
     unjudged: Collection[str] = (),
     called: Callable[[int], str] = numbered,
 ) -> list[Outcome]:
-    """In the order of the directory. A schema can refer to new ones before it.
+    """Check each schema of a directory against the earlier versions, and return the outcomes in the directory's order.
 
-    `consult` decides where it can: registries differ in details, and the one that is used must accept the schema. It cannot do so
-    for the subjects in `unjudged`. `called` says in reasons which earlier version it is.
+    A schema can refer to new ones before it. If `consult` is given, its verdict takes precedence, because registries differ in
+    details and the one in use must accept the schema. It is not called for the subjects in `unjudged`. `called` returns the name
+    of an earlier version for messages.
     """
     accepted, every, found, changed = earlier, earlier, [], set[str]()  # `every` also has the new schemas that are incompatible
     for one in directory.schemas:
@@ -104,12 +108,13 @@ def check(
 
 
 def check_one(subject: str, schema: Schema, earlier: State, consult: SecondOpinion) -> Outcome:
-    """As `check`, for a schema that is in no file, and that names the versions to which it refers."""
+    """Check one schema against the earlier versions of its subject. It is in no file, and its references name their versions."""
     one = SchemaFile(subject, "", schema.type, schema.text)
     return _reconsidered(_outcome(one, schema, earlier), schema, consult)
 
 
 def _reconsidered(outcome: Outcome, schema: Schema, consult: SecondOpinion) -> Outcome:
+    """Return the outcome corrected by the registry's own compatibility check, if the registry can make one."""
     if outcome.status not in (COMPATIBLE, INCOMPATIBLE):
         return outcome
     try:
@@ -123,6 +128,8 @@ def _reconsidered(outcome: Outcome, schema: Schema, consult: SecondOpinion) -> O
 
 
 def _outcome(one: SchemaFile, schema: Schema, state: State, called: Callable[[int], str] = numbered) -> Outcome:
+    """Classify one schema as invalid, new, unchanged, compatible or incompatible, by the local rules."""
+
     def invalid(text: str, line: int = 1) -> Outcome:
         return Outcome(one.subject, one.path, INVALID, (Problem(INVALID_SCHEMA, text, line),))
 
@@ -149,7 +156,7 @@ def _is_same(new: Parsed, schema: Schema, version: Version, state: State) -> boo
 
 
 def _problems(schema: Schema, versions: list[Version], state: State, called: Callable[[int], str]) -> list[Problem]:
-    """Those with the latest version that has any."""
+    """Return the incompatibilities that the subject's level forbids, from the latest version that has any."""
     level = level_of(config_of(state, versions[0].subject))
     for version in reversed(versions if level.is_transitive else versions[-1:]):
         reads_old, is_read = compared(schema, version, state, called(version.number))
@@ -159,9 +166,10 @@ def _problems(schema: Schema, versions: list[Version], state: State, called: Cal
 
 
 def compared(new: Schema, version: Version, state: State, name: str) -> tuple[list[Problem], list[Problem]]:
-    """What prevents the new schema from reading data of an earlier version, and this one from reading data of the new one.
+    """Compare a new schema with an earlier version, and return the backward and the forward incompatibilities.
 
-    `name` is the one of the earlier version in the reasons. Raises RegistryError if a schema is invalid.
+    The first list says why the new schema cannot read old data, the second why the old one cannot read new data. `name` is what
+    the messages call the earlier version. Raises RegistryError if a schema is invalid.
     """
     if new.type != version.schema.type:
         problem = Problem(TYPE_CHANGED, f"it is {NAMES[new.type]}, and {name} is {NAMES[version.schema.type]}", 1)
@@ -171,6 +179,7 @@ def compared(new: Schema, version: Version, state: State, name: str) -> tuple[li
 
 
 def _unreadable(new: Schema, reader: Parsed, writer: Parsed, name: str, *, is_reader: bool) -> list[Problem]:
+    """Return the reasons why `reader` cannot read data of `writer`. `is_reader` says whether the new schema is the reader."""
     try:
         return [_problem(new, found, name, is_reader=is_reader) for found in reader.incompatibilities(writer)]
     except (ValueError, RecursionError) as error:
@@ -179,8 +188,10 @@ def _unreadable(new: Schema, reader: Parsed, writer: Parsed, name: str, *, is_re
 
 
 def _problem(new: Schema, found: Incompatibility, version: str, *, is_reader: bool) -> Problem:
-    """`is_reader`: the new schema cannot read old data. Otherwise the place is one of the earlier schema, and may be another one
-    here: only its parent is sure.
+    """Describe an incompatibility for the user, with its line in the new schema.
+
+    `is_reader` means that the new schema cannot read old data. Otherwise the path refers to the earlier schema, and only its
+    parent is sure to be the same in the new one.
     """
     words = WORDS.get(found.kind, OTHERS)[0 if is_reader else 1]
     place = found.place if is_reader or new.type == "PROTOBUF" else found.place.rpartition("/")[0]
@@ -192,7 +203,7 @@ def _problem(new: Schema, found: Incompatibility, version: str, *, is_reader: bo
 
 
 def _text(found: Incompatibility, *, is_reader: bool) -> str:
-    """What differs, and where."""
+    """Return the text that says what differs between the two schemas, and where."""
     reader, writer = ("new", "earlier") if is_reader else ("earlier", "new")
     description, detail = found.description, found.detail[:DETAIL_MAX]
     if GENERAL.match(description):
@@ -206,7 +217,7 @@ def _text(found: Incompatibility, *, is_reader: bool) -> str:
 
 
 def schema_of(one: SchemaFile, state: State) -> Schema:
-    """With the latest versions of the schemas that it uses."""
+    """Convert a schema file to a `Schema` whose references name the latest versions in `state`."""
     references = []
     for name, subject in sorted(one.references.items()):
         latest = state.version(subject, -1)
@@ -215,12 +226,13 @@ def schema_of(one: SchemaFile, state: State) -> Schema:
 
 
 def with_schema(state: State, subject: str, schema: Schema) -> State:
-    """As the next version of the subject."""
+    """Return the state with the schema added as the next version of the subject."""
     latest = state.version(subject, -1, with_deleted=True)
     return with_versions(state, [Version(subject, latest.number + 1 if latest else 1, _next_id(state), schema)])
 
 
 def with_versions(state: State, versions: Iterable[Version]) -> State:
+    """Return the state with these schema versions added."""
     for one in versions:
         value = schema_value(one, is_deleted=one.is_deleted)
         state = state.replay(written_key(Key(SCHEMA, one.subject, one.number)), value)
@@ -228,7 +240,7 @@ def with_versions(state: State, versions: Iterable[Version]) -> State:
 
 
 def with_levels(state: State, levels: Mapping[str, str]) -> State:
-    """By subject; the level of "" applies to all others."""
+    """Return the state with these compatibility levels, by subject. The level of "" applies to all other subjects."""
     for subject, level in levels.items():
         state = state.replay(written_key(Key(CONFIG, subject)), written({"compatibilityLevel": level}))
     return state
@@ -239,7 +251,7 @@ def _next_id(state: State) -> int:
 
 
 def of_directory(directory: Directory) -> State:
-    """The schemas of another directory, as the first version of each subject. Invalid ones are left out."""
+    """Return a registry state with each schema of a directory as the first version of its subject. Invalid ones are left out."""
     state = State()
     for one in directory.schemas:
         schema = schema_of(one, state)

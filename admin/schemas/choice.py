@@ -1,4 +1,4 @@
-"""Which schema registry a client uses.
+"""Chooses the schema registry that a client uses.
 
 --registry URL                          also one of another system
 QUORUMLOG_REGISTRY, or schema.registry.url of a profile or a file of properties
@@ -41,7 +41,9 @@ class NotNamed(Unreachable):
 def registry_of(
     url: str | None, servers: Servers, notify: Callable[[str], None] = lambda _text: None, *, may_guess: bool = True
 ) -> Registry:
-    """The registry at these URLs, or that of the cluster. Raises AdminError if there is none.
+    """Return a client for the registry at `url` (a comma-separated list), or else for the configured one or the cluster's own.
+
+    Raises AdminError if there is none.
 
     Unless `may_guess` is set, only ports that the nodes name are tried.
     """
@@ -74,7 +76,10 @@ def _has_secrets(servers: Servers) -> bool:
 
 
 def _of_nodes(servers: Servers) -> Iterator[tuple[str, bool]]:
-    """Where the nodes may have it, and whether that is a guess. A guess saves a request, but gets no login."""
+    """Yield the URLs at which the nodes may serve the registry, each with whether it is a guess.
+
+    A guess saves a request, but gets no login.
+    """
     places, schemes = _places(servers), _schemes(servers)
     guesses = [(_url(scheme, host, port + HTTP_PORT_OFFSET), True) for scheme in schemes for host, port in places]
     if not _has_secrets(servers):
@@ -89,7 +94,7 @@ def _of_nodes(servers: Servers) -> Iterator[tuple[str, bool]]:
 
 
 def _named(servers: Servers) -> Iterator[tuple[str, bool]]:
-    """As `_of_nodes`, without guesses."""
+    """Yield the registry URLs that the nodes report, each with False for "not a guess"."""
     for host, port in _places(servers):
         if http := _http_of(servers.at([join_address(host, port)])):
             schemes = ("https",) if http.get("tls") else (*_schemes(servers), "https")
@@ -97,6 +102,7 @@ def _named(servers: Servers) -> Iterator[tuple[str, bool]]:
 
 
 def _places(servers: Servers) -> list[tuple[str, int]]:
+    """Return the host and the port of each bootstrap address."""
     return [place for address in servers.addresses.split(",") if (place := split_address(address.strip()))]
 
 
@@ -105,7 +111,7 @@ def _schemes(servers: Servers) -> tuple[str, ...]:
 
 
 def _certificate_at(host: str, port: int, servers: Servers) -> bytes | None:
-    """None unless a trusted server is there."""
+    """Return the TLS certificate of the server at this address, or None if no trusted server is there."""
     try:
         with (
             socket.create_connection((host, port), PROBE_TIMEOUT_S) as plain,
@@ -117,7 +123,7 @@ def _certificate_at(host: str, port: int, servers: Servers) -> bytes | None:
 
 
 def _http_of(node: Servers) -> dict[str, Any]:
-    """What a node says about its HTTP port; empty if it does not respond, or is another kind of server.
+    """Request a node's HTTP port and TLS setting. The result is empty if it does not respond, or is another kind of server.
 
     Raises AdminError if the node refuses the login.
     """
@@ -141,6 +147,7 @@ def _url(scheme: str, host: str, port: int) -> str:
 
 
 def _opened(urls: str, servers: Servers, *, is_direct: bool = False) -> Registry:
+    """Create a client for these comma-separated URLs, with the cluster's credentials only if they may be sent there."""
     chosen = urls.split(",")
     security, login, token = servers.security, servers.registry_login, None
     if not login and security.uses_sasl and _may_get_secrets(chosen, servers):
@@ -159,13 +166,16 @@ def _token(servers: Servers) -> str:
 
 
 def _hosts(servers: Servers) -> set[str]:
-    """Those of the cluster. The names of this machine mean the same one."""
+    """Return the host names of the cluster. If one is a loopback name, all loopback names are included."""
     found = {host for host, _ in _places(servers)}
     return found | set(LOOPBACK) if found & set(LOOPBACK) else found
 
 
 def _tls(urls: list[str], servers: Servers) -> ssl.SSLContext | None:
-    """As for the cluster. Registries of others may have a certificate of any CA that this machine trusts."""
+    """Return the cluster's TLS context for these URLs, or None if none uses HTTPS.
+
+    For hosts outside the cluster, the context also accepts every CA that this machine trusts.
+    """
     if not any(url.startswith("https:") for url in urls):
         return None
     context = servers.security.tls_context()
@@ -175,5 +185,6 @@ def _tls(urls: list[str], servers: Servers) -> ssl.SSLContext | None:
 
 
 def _may_get_secrets(urls: list[str], servers: Servers) -> bool:
+    """Return whether credentials may be sent to all these URLs: they are hosts of the cluster, over HTTPS or loopback."""
     places = map(urlsplit, urls)
     return all(url.hostname in _hosts(servers) and (url.scheme == "https" or url.hostname in LOOPBACK) for url in places)

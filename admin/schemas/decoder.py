@@ -104,7 +104,10 @@ def fetch_codec(registry: Callable[[], Registry], name: str, subject: str, make:
 
 
 def _stored(registry: Registry, name: str, subject: str) -> Any:
-    """The references in the response name their context. Some registries find an id only without a subject that lacks it."""
+    """Request a schema by id or GUID: first within the subject's context, and then without a subject.
+
+    Some registries do not find an id together with a subject that lacks it. The references in the response name their context.
+    """
     path = ("schemas", "ids" if name.isdecimal() else "guids", name)
     found = registry.find(*path, subject=subject, referenceFormat="qualified") if subject else None
     return found or registry.get(*path, referenceFormat="qualified")
@@ -131,17 +134,23 @@ class Decoder(Generic[Value]):
         self._failures: dict[tuple[str, str], tuple[type[Exception], str]] = {}  # a traceback would keep the records
 
     def decode(self, framed: Framed) -> Value:
-        """Raises PayloadError and UnreadableSchema. Another AdminError says nothing about the record."""
+        """Decode data with the schema that it names. Raises PayloadError and UnreadableSchema.
+
+        Any other AdminError concerns the registry, and says nothing about the record.
+        """
         key = framed.schema, framed.subject
         return decode_with(self._codecs.get(key) or self._fetch(key), framed)
 
     def has_requested(self, framed: Framed) -> bool:
-        """Whether `decode` needs no request."""
+        """Return whether the schema of this data was already requested, so that `decode` needs no request."""
         key = framed.schema, framed.subject
         return key in self._codecs or key in self._failures
 
     def forget_failures(self) -> None:
-        """Request unknown schemas again. They can be imported with their ids later."""
+        """Forget which schemas were unknown or unreadable, so that they are requested again.
+
+        They may have been imported since.
+        """
         self._failures.clear()
 
     def _fetch(self, key: tuple[str, str]) -> Callable[[bytes], Value]:
@@ -159,7 +168,10 @@ class Decoder(Generic[Value]):
 
 
 def used_schemas(registry: Registry, subject: str, schema: Schema) -> Named:
-    """The schemas that one refers to, also through others. Raises AdminError."""
+    """Fetch the texts of all schemas that a schema refers to, directly or indirectly, with dependencies first.
+
+    Raises AdminError.
+    """
     used: dict[str, str] = {}
 
     def add(subject: str, schema: Schema) -> None:

@@ -13,13 +13,16 @@ REFERENCE_EXISTS = 42206
 
 @dataclass(frozen=True, slots=True)
 class Deletion:
-    """`version` is None for the whole subject. `ids` has the id of each version that is deleted."""
+    """The plan to delete a subject or one of its versions.
+
+    `version` is None for the whole subject. `ids` has the schema id of each version to delete.
+    """
 
     subject: str
     version: int | None
     is_permanent: bool
     ids: Mapping[int, int]
-    has_living: bool  # a registry deletes a version for good only after it was deleted softly
+    has_living: bool  # some are not yet soft-deleted, which a registry requires before a permanent deletion
 
     def __str__(self) -> str:
         shown = some_of([f"{number} (id {schema_id})" for number, schema_id in self.ids.items()])
@@ -27,7 +30,7 @@ class Deletion:
 
 
 def plan_deletion(registry: Registry, subject: str, version: int | None = None, *, permanent: bool = False) -> Deletion:
-    """Raises NotFound."""
+    """Find the versions and schema ids that a deletion would remove, without deleting anything. Raises NotFound."""
     living = registry.versions(subject)
     known = versions_of(registry, subject, with_deleted=permanent)
     if version is not None and version not in known:
@@ -38,7 +41,7 @@ def plan_deletion(registry: Registry, subject: str, version: int | None = None, 
 
 
 def perform_deletion(registry: Registry, plan: Deletion) -> None:
-    """Raises Refusal, which names the schemas that refer to these versions if that is the cause."""
+    """Delete the planned versions. Raises Refusal, which names the schemas that refer to them if that is the cause."""
     path = ("subjects", plan.subject) if plan.version is None else ("subjects", plan.subject, "versions", plan.version)
     try:
         if plan.has_living:

@@ -1,4 +1,4 @@
-"""Schemas in a directory, and the subject of each.
+"""Reads the schemas in a directory, and determines the subject of each.
 
 orders-value.avsc     a schema of the subject `orders-value`: Avro; `.proto` is Protobuf, `.json` and `.schema.json` JSON Schema
 schemas.yaml          what the names of the files do not say. Each entry is optional:
@@ -44,7 +44,7 @@ Files = Mapping[str, str]  # the texts by path within the directory, with slashe
 
 @dataclass(frozen=True, slots=True)
 class SchemaFile:
-    """`references` are the subjects of other schemas, by the name with which this one calls them."""
+    """A schema from a file, with its subject. `references` maps each name that it uses to the subject of that other schema."""
 
     subject: str
     path: str
@@ -55,7 +55,10 @@ class SchemaFile:
 
 @dataclass(frozen=True, slots=True)
 class Directory:
-    """`schemas` are in an order in which each comes after those that it uses. `levels` are by subject; "" is the general one."""
+    """The schemas of a directory, with the settings of its `schemas.yaml`.
+
+    In `schemas`, each comes after those that it uses. `levels` has the compatibility level by subject; "" is the global one.
+    """
 
     schemas: tuple[SchemaFile, ...] = ()
     levels: Mapping[str, str] = field(default_factory=dict)
@@ -63,7 +66,9 @@ class Directory:
 
 
 def files_in(directory: Path, on_skipped: Callable[[str], None] = lambda _: None) -> dict[str, str]:
-    """Schemas, and `schemas.yaml`. `on_skipped` gets the path of each other file, and of each folder that is not searched.
+    """Read the schema files and `schemas.yaml` under a directory, and return their texts by relative path.
+
+    `on_skipped` gets the path of each other file, and of each folder that is not searched.
 
     Raises InvalidInput if a folder or a schema cannot be read.
     """
@@ -97,7 +102,7 @@ def _content(path: Path) -> bytes:
 
 
 def _leads_elsewhere(link: Path, seen: set[Path]) -> bool:
-    """Whether its folder is apart from those that are searched already. It is then added to them."""
+    """Return whether a link leads to a folder that does not overlap those in `seen`, and add it to them if so."""
     target = link.resolve()
     if any(target.is_relative_to(other) or other.is_relative_to(target) for other in seen):
         return False
@@ -106,20 +111,22 @@ def _leads_elsewhere(link: Path, seen: set[Path]) -> bool:
 
 
 def is_searched(folder: str) -> bool:
+    """Return whether a folder of this name is searched for schemas. Hidden folders and node_modules are not."""
     return not folder.startswith(".") and folder != "node_modules"
 
 
 def is_schema(path: str) -> bool:
-    """Or the file that describes them. The path is within the directory."""
+    """Return whether a path within the directory is a schema file or `schemas.yaml`."""
     return path == MAPPING or (type_of(path) is not None and not PurePosixPath(path).name.startswith("."))
 
 
 def type_of(path: str) -> str | None:
+    """Return the schema type that a file's extension indicates, or None."""
     return TYPES.get(PurePosixPath(path).suffix.lower())
 
 
 def decoded(path: str, data: bytes) -> str:
-    """Raises InvalidInput."""
+    """Decode the bytes of a schema file to text. Raises InvalidInput if the file is too large or cannot be decoded."""
     if len(data) > FILE_BYTES_MAX and PurePosixPath(path).name != MAPPING:  # that of an export has a line for each version
         raise InvalidInput(f"{path} has {len(data)} bytes; a schema can have {FILE_BYTES_MAX}")
     if 0 not in data:
@@ -129,7 +136,10 @@ def decoded(path: str, data: bytes) -> str:
 
 
 def read_directory(files: Files) -> Directory:
-    """Raises InvalidInput if two files have the same subject, or `schemas.yaml` is wrong."""
+    """Assign each schema file to its subject, resolve the references, and sort the schemas by dependency.
+
+    Raises InvalidInput if two files have the same subject, or `schemas.yaml` is wrong.
+    """
     mapping = _mapping(files.get(MAPPING, ""))
     subjects: Mapping[str, Any] = mapping["subjects"]
     paths = _paths(files, subjects, mapping["exclude"])
@@ -148,14 +158,14 @@ def read_directory(files: Files) -> Directory:
 
 
 def _references(subject: str, held: Mapping[str, Any]) -> dict[str, Any]:
-    """Subjects by name, as people write them, or those of the latest version in an export."""
+    """Return a subject's references from `schemas.yaml`: those of its latest exported version, overridden by explicit ones."""
     exported = [one for one in held.get("versions") or () if not one.get("deleted")][-1:]
     found = {one["name"]: one["subject"] for version in exported for one in version.get("references") or ()}
     return found | _table(held.get("references"), f"{subject}: references")
 
 
 def _paths(files: Files, subjects: Mapping[str, Any], excluded: Iterable[str]) -> dict[str, str]:
-    """The file of each subject: that of `schemas.yaml`, or the one with its name."""
+    """Return the file of each subject: the one that `schemas.yaml` names, or else the one named after the subject."""
     versions = {str(one.get("file")) for held in subjects.values() for one in held.get("versions") or ()}
     found: dict[str, str] = {}
     for subject, held in subjects.items():
@@ -179,7 +189,7 @@ def _paths(files: Files, subjects: Mapping[str, Any], excluded: Iterable[str]) -
 
 
 def in_order(uses: Mapping[Name, Collection[Name]]) -> list[Name]:
-    """Each schema after those that it uses. Raises InvalidInput for schemas that use each other."""
+    """Sort schemas so that each comes after those that it uses. Raises InvalidInput for schemas that use each other."""
     try:
         return list(TopologicalSorter(uses).static_order())
     except CycleError as error:
@@ -190,6 +200,7 @@ def in_order(uses: Mapping[Name, Collection[Name]]) -> list[Name]:
 
 
 def _mapping(text: str) -> dict[str, Any]:
+    """Parse and validate the text of `schemas.yaml`. Raises InvalidInput."""
     import yaml
 
     try:
@@ -222,6 +233,7 @@ def _is_version(value: Any) -> bool:
 
 
 def _table(value: Any, place: str) -> dict[str, Any]:
+    """Return a YAML mapping with string keys, or an empty one for null. Raises InvalidInput for any other value."""
     if value is not None and not isinstance(value, dict):
         raise wrong(f"{place} must be a mapping, not {str(value)[:100]!r}")
     return {str(key): held for key, held in (value or {}).items()}
@@ -242,4 +254,5 @@ def _level(value: Any, place: str) -> str:
 
 
 def wrong(problem: str) -> InvalidInput:
+    """Return the error for a mistake in `schemas.yaml`."""
     return InvalidInput(f"{MAPPING}: {problem}")

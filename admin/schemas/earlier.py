@@ -1,4 +1,4 @@
-"""What a registry has of the subjects of a directory, as a state in which new schemas can be judged."""
+"""Loads the earlier versions of subjects from a registry, as a state against which new schemas can be checked."""
 
 from collections.abc import Iterable, Mapping
 from functools import partial
@@ -28,9 +28,10 @@ Place = tuple[str, int]
 
 
 def of_registry(registry: Registry, directory: Directory, wanted: Mapping[str, str]) -> tuple[State, Mapping[str, str]]:
-    """The versions with which a new one is compared, and those to which these refer; and the levels of the subjects there.
+    """Fetch the versions with which a directory's schemas must be compared, and those to which they refer.
 
-    `wanted` are levels that will apply instead. Raises AdminError.
+    Returns them as a state, with the registry's compatibility level of each subject. `wanted` has levels that will apply instead,
+    and so decide which versions are needed. Raises AdminError.
     """
     subjects = {one.subject for one in directory.schemas}
     subjects |= {other for one in directory.schemas for other in one.references.values()}
@@ -42,7 +43,7 @@ def of_registry(registry: Registry, directory: Directory, wanted: Mapping[str, s
 
 
 def check_body(registry: Registry, subject: str, body: Mapping[str, Any]) -> Outcome:
-    """Whether the schema in the body of a request may be the next version of a subject. Raises AdminError."""
+    """Check whether the schema in a request body may become the next version of a subject. Raises AdminError."""
     schema, level = read_schema(body), registry.level(subject)
     versions = versions_at(registry, [*_compared(registry, subject, level), *_used(subject, schema)])
     state = with_versions(with_levels(State(), {normal(subject): level}), versions)
@@ -52,7 +53,7 @@ def check_body(registry: Registry, subject: str, body: Mapping[str, Any]) -> Out
 def problems_between(
     registry: Registry, subject: str, old: Mapping[str, Any], new: Mapping[str, Any]
 ) -> tuple[list[Problem], list[Problem]]:
-    """What prevents the new schema from reading data of the old version, and the other way round."""
+    """Return why the new schema cannot read data of the old one, and why the old one cannot read data of the new one."""
     schemas = [read_schema(old), read_schema(new)]
     state = with_versions(State(), versions_at(registry, [place for schema in schemas for place in _used(subject, schema)]))
     version = Version(subject, old["version"], old["id"], schemas[0])
@@ -60,17 +61,19 @@ def problems_between(
 
 
 def _used(subject: str, schema: Schema) -> list[Place]:
+    """Return the subject and version of each schema that this one refers to directly."""
     return [(beside(subject, reference.subject), reference.version) for reference in schema.references]
 
 
 def _compared(registry: Registry, subject: str, level: str) -> list[Place]:
+    """Return the versions of a subject with which a new one is compared: all for a transitive level, otherwise the latest."""
     numbers = registry.versions(subject)
     is_transitive = level in Level.__members__ and Level[level].is_transitive
     return [(subject, number) for number in (numbers if is_transitive else numbers[-1:])]
 
 
 def versions_at(registry: Registry, places: Iterable[Place]) -> list[Version]:
-    """With all versions to which they refer, even if these are deleted."""
+    """Fetch these versions and all to which they refer, directly or indirectly, even if they are deleted."""
     found: dict[Place, Version] = {}
     wanted = sorted(set(places))
     while wanted:
@@ -82,12 +85,16 @@ def versions_at(registry: Registry, places: Iterable[Place]) -> list[Version]:
 
 
 def read_version(registry: Registry, subject: str, number: int) -> Version:
+    """Fetch one version of a subject, even if it is soft-deleted."""
     body = registry.get("subjects", subject, "versions", number, deleted=True)
     return Version(subject, number, int(body["id"]), read_schema(body), bool(body.get("deleted")))
 
 
 def opinion_of(registry: Registry, subject: str, schema: Schema) -> list[str] | None:
-    """None if the subject has the schema; otherwise why the registry would refuse it. Empty if it would not. Raises NoOpinion."""
+    """Have the registry check a schema, and return its reasons for refusing it; an empty list means that it is compatible.
+
+    Returns None if the subject already has the schema. Raises NoOpinion if the registry cannot check it.
+    """
     body = schema.body
     try:
         registry.send("POST", "subjects", subject, body=body)

@@ -1,4 +1,4 @@
-"""A registry as files, for `importing.py` or for people.
+"""Exports a registry to files, for `importing.py` or for editing.
 
     DIR/orders-value/1.avsc, 2.avsc     the versions of a subject
     DIR/schemas.yaml                    their ids, references, metadata and rules; levels and modes
@@ -27,7 +27,7 @@ Body = Mapping[str, Any]
 
 @dataclass(frozen=True, slots=True)
 class Exported:
-    """All that a registry has of one subject. `bodies` are its versions in order, as it describes them."""
+    """One exported subject, with its versions, configuration and mode. `bodies` are the registry's responses for its versions."""
 
     subject: str
     bodies: Sequence[Body]
@@ -61,7 +61,10 @@ def _exported(registry: Registry, subject: str, *, latest: bool) -> Exported:
 
 
 def _all(one: Exported, directory: Path) -> dict[str, Any]:
-    """The entry of the subject, whose versions are then files. The texts stay exact: schemas are compared by them."""
+    """Write each version of a subject to a file, and return the subject's entry for `schemas.yaml`.
+
+    The texts stay exact, because schemas are compared by them.
+    """
     versions = []
     for body in one.bodies:
         path = f"{file_name(one.subject)}/{body['version']}{_suffix(body)}"
@@ -74,7 +77,7 @@ def _all(one: Exported, directory: Path) -> dict[str, Any]:
 
 
 def _latest(one: Exported, directory: Path) -> dict[str, Any]:
-    """The entry of the subject; empty if the name of its file says everything."""
+    """Write a subject's latest schema to a file, and return its entry for `schemas.yaml`, which is empty if none is needed."""
     (body,) = one.bodies
     name = file_name(one.subject.removesuffix(_suffix(body))) + _suffix(body)
     _write(directory / name, f"{schema_text(body)}\n")
@@ -87,7 +90,7 @@ def _latest(one: Exported, directory: Path) -> dict[str, Any]:
 
 
 def file_name(subject: str) -> str:
-    """One for each subject. Names that begin with a dot would be hidden."""
+    """Return a unique file name for a subject. Special characters and a leading dot are percent-encoded."""
     name = quote(subject, safe=" ") or "%"
     return f"%2E{name[1:]}" if name.startswith(".") else name
 

@@ -1,4 +1,4 @@
-"""The schemas of a directory become versions in a registry.
+"""Registers the schemas of a directory as versions in a registry.
 
 Files that people edit     registered like `schema register`, after a check of all
 An export of a registry    with the same versions and ids, so that records can still be read
@@ -50,14 +50,14 @@ def register(registry: Registry, found: Directory, outcomes: Sequence["Outcome"]
 
 
 def _body(registry: Registry, one: SchemaFile) -> dict[str, Any]:
-    """With the latest versions of the schemas that it uses, which are registered already."""
+    """Return the request body for a schema file, with references to the latest registered versions."""
     latest = {other: registry.versions(other)[-1] for other in set(one.references.values())}
     references = [{"name": name, "subject": other, "version": latest[other]} for name, other in sorted(one.references.items())]
     return request_body(one.text, one.type, references)
 
 
 def _place(registry: Registry, subject: str, body: Mapping[str, Any]) -> Row:
-    """The version and the id of a schema; nothing if it is there with other references."""
+    """Look up the version and the id of a schema. The result is empty if the subject has it only with other references."""
     try:
         held = registry.send("POST", "subjects", subject, body=body)
     except Refusal as error:
@@ -72,7 +72,7 @@ def _place(registry: Registry, subject: str, body: Mapping[str, Any]) -> Row:
 
 @dataclass(frozen=True, slots=True)
 class Copy:
-    """One version. `body` is what registers it, with its id and its number."""
+    """One schema version of an export. `body` is the request that registers it with its original id and version number."""
 
     subject: str
     version: int
@@ -86,7 +86,7 @@ class Copy:
 
 
 def copies_in(found: Directory, files: Files) -> list[Copy]:
-    """In an order in which each schema comes after those that it uses. Raises AdminError."""
+    """Return all schema versions of an exported directory, each after those that it uses. Raises AdminError."""
     copies = {}
     for subject, held in found.mapping["subjects"].items():
         for entry in held.get("versions") or ():
@@ -109,7 +109,10 @@ def _copy(subject: str, entry: Mapping[str, Any], files: Files) -> Copy:
 
 
 def import_copies(registry: Registry, copies: Sequence[Copy], found: Directory, *, dry_run: bool = False) -> list[Row]:
-    """Raises AdminError before anything is written if the registry has other schemas under these versions or ids."""
+    """Register exported versions with their original ids and numbers, and return a row with the status of each.
+
+    Raises AdminError before anything is written if the registry has other schemas under these versions or ids.
+    """
     if not copies:
         return []
     present = each(copies, lambda one: _is_present(registry, one))
@@ -133,6 +136,7 @@ def import_copies(registry: Registry, copies: Sequence[Copy], found: Directory, 
 
 
 def _allow_ids(registry: Registry, subject: str) -> None:
+    """Put a subject into IMPORT mode, in which the registry accepts given ids."""
     try:
         registry.send("PUT", "mode", subject, body={"mode": IMPORT}, force=True)
     except Refusal as error:
@@ -142,7 +146,7 @@ def _allow_ids(registry: Registry, subject: str) -> None:
 
 
 def _is_present(registry: Registry, one: Copy) -> bool:
-    """Raises AdminError if the registry has another schema there."""
+    """Return whether the registry already has this version. Raises AdminError if its number or id belongs to another schema."""
     for path in (("subjects", one.subject, "versions", one.version), ("schemas", "ids", one.body["id"])):
         held = registry.find(*path, **({"deleted": True} if path[0] == "subjects" else {"subject": one.subject}))
         if held is None:
@@ -156,7 +160,7 @@ def _is_present(registry: Registry, one: Copy) -> bool:
 
 
 def _form(body: Mapping[str, Any]) -> Any:
-    """Equal for schemas that differ in spaces only: registries write them in different ways."""
+    """Return a form of the schema that ignores whitespace, which registries write in different ways."""
     import json
 
     if body.get("schemaType") == "PROTOBUF":
@@ -165,7 +169,7 @@ def _form(body: Mapping[str, Any]) -> Any:
 
 
 def _restore(registry: Registry, subject: str, held: Mapping[str, Any]) -> None:
-    """The mode and the settings that the subject had."""
+    """Give a subject the mode and the configuration that its export records, which ends the temporary IMPORT mode."""
     config = dict(held.get("config") or {}) | ({"compatibility": held["compatibility"]} if "compatibility" in held else {})
     if config:
         registry.send("PUT", "config", subject, body=config)

@@ -1,4 +1,4 @@
-"""The level of compatibility of a subject, and the general one."""
+"""Reads and changes compatibility levels, of one subject or of the whole registry."""
 
 from quorumlog.admin.errors import InvalidInput
 from quorumlog.admin.schemas.registry import Registry
@@ -8,13 +8,13 @@ INHERITED = "INHERITED"
 
 
 def own_level(registry: Registry, subject: str) -> str | None:
-    """None if the general level applies."""
+    """Return the compatibility level that is set on the subject itself, or None if the global one applies."""
     found = registry.find("config", subject)
     return None if found is None else str(found["compatibilityLevel"])
 
 
 def change_level(registry: Registry, subject: str | None, level: str) -> None:
-    """Set the level of a subject, or the general one. With INHERITED, the general one applies to the subject again."""
+    """Set the compatibility level of a subject, or the global one. With INHERITED, the subject follows the global level again."""
     path = ("config", subject) if subject else ("config",)
     if level != INHERITED:
         registry.send("PUT", *path, body={"compatibility": level})

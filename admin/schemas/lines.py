@@ -1,4 +1,4 @@
-"""The line in a file to which a problem belongs.
+"""Finds the line of a schema file to which a problem belongs, from a path in the schema.
 
 Avro           /fields/2/type       a JSON pointer
 JSON Schema    #/properties/total   a JSON pointer
@@ -18,7 +18,7 @@ Pointer = tuple[str, ...]
 
 
 def line_of(text: str, schema_type: str, place: str) -> int | None:
-    """The first line is 1. If the file has no such place, the nearest one around it counts."""
+    """Return the line number, from 1, of the path `place` in a schema. If the path is missing, its nearest ancestor counts."""
     parts = tuple(part.replace("~1", "/").replace("~0", "~") for part in place.lstrip("#").split("/") if part)
     if schema_type == "PROTOBUF":
         return _line_in_protobuf(text, parts)
@@ -29,7 +29,7 @@ def line_of(text: str, schema_type: str, place: str) -> int | None:
 
 
 def line_of_error(text: str, schema_type: str, message: str) -> int:
-    """From what a parser says: a line, a place, or a word of the file."""
+    """Guess the line number to which a parser's error message refers, from a line, a path or a quoted word in it."""
     if found := NAMED_LINE.search(message):
         return int(found[1])
     if found := NAMED_PLACE.search(message):
@@ -39,7 +39,7 @@ def line_of_error(text: str, schema_type: str, message: str) -> int:
 
 
 def _places(text: str) -> Iterator[tuple[Pointer, int]]:
-    """Each value of a JSON text, or its key, with its line."""
+    """Yield the pointer and the line number of each key and each value in a JSON text."""
     place: list[str] = []
     inside: list[str] = []  # brackets
     key, is_value, line, end = "", True, 1, 0
@@ -69,6 +69,7 @@ def _places(text: str) -> Iterator[tuple[Pointer, int]]:
 
 
 def _line_in_protobuf(text: str, parts: Pointer) -> int | None:
+    """Return the line of a path of message names and field numbers in a Protobuf file, as far as the path can be followed."""
     start = 0
     for part in parts:
         pattern = rf"=\s*{part}\b" if part.isdecimal() else rf"\b(?:message|enum|oneof|group)\s+{re.escape(part)}\b"

@@ -1,4 +1,4 @@
-"""Schemas that are valid, and cause trouble later: see `rules.py`.
+"""Warns of schemas that are valid but cause trouble later: see `rules.py`.
 
 Style is left to other tools, such as `buf lint`.
 """
@@ -26,11 +26,11 @@ LOGICAL_TYPES = {
     "duration": ("fixed",),
 }
 REQUIRED = Option("features.field_presence", Word("LEGACY_REQUIRED"))  # in editions
-Found = tuple[str, str, str]  # rule, place and text
+Found = tuple[str, str, str]  # rule, path in the schema, and message
 
 
 def lint(directory: Directory, ignored: Collection[str] = ()) -> list[Outcome]:
-    """Invalid schemas, and warnings for the others."""
+    """Return an outcome for each schema of a directory: invalid, or valid with the warnings that are not `ignored`."""
     files = {one.subject: one for one in directory.schemas}
     return [
         outcome
@@ -94,6 +94,7 @@ def _json(text: str) -> Iterator[Found]:
 
 
 def _open_objects(value: Any, place: str) -> Iterator[Found]:
+    """Yield a warning for each object in a JSON Schema that has properties and allows additional ones."""
     if (
         isinstance(value, dict)
         and isinstance(value.get("properties"), dict)

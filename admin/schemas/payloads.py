@@ -1,4 +1,4 @@
-"""Keys and values with schemas as JSON: the codecs of each type of schema, in both directions."""
+"""Codecs that convert keys and values between JSON and Avro, Protobuf or JSON Schema data."""
 
 import io
 import json
@@ -25,7 +25,10 @@ HEAD = struct.Struct(">bI")  # a zero and the id of the schema, before the data
 
 
 class Codec(Protocol):
-    """For one schema. Values are those of JSON. Both methods raise ValueError, and other errors of the libraries beneath."""
+    """Converts between JSON values and the binary data of one schema.
+
+    Both methods raise ValueError, or errors of their libraries.
+    """
 
     def decode(self, data: bytes) -> Any: ...
 
@@ -33,7 +36,7 @@ class Codec(Protocol):
 
 
 class Payloads:
-    """Keys and values with the schemas of one registry, each of which is read once."""
+    """Decodes and encodes keys and values with the schemas of one registry. For decoding, each schema is fetched once."""
 
     def __init__(self, registry: Registry, notify: Callable[[str], None] = lambda _text: None) -> None:
         self._registry = registry
@@ -41,7 +44,7 @@ class Payloads:
         self._decoder = Decoder(lambda: registry, to_json_text)
 
     def text_of(self, content: bytes | None, header: bytes | None = None, subject: str = "") -> bytes | None:
-        """Decode to JSON on one line. Content without a known schema stays as it is. Raises PayloadError.
+        """Decode a key or a value to JSON on one line. Content without a known schema stays as it is. Raises PayloadError.
 
         `header` is the record's `schema_header` for this content.
         """
@@ -58,7 +61,7 @@ class Payloads:
             return content
 
     def encoder(self, subject: str) -> "Encoder | None":
-        """For the latest schema of the subject; None if it has none."""
+        """Return an encoder for the latest schema of the subject, or None if it has no schema."""
         if (latest := self._registry.find("subjects", subject, "versions", "latest")) is None:
             return None
         schema = read_schema(latest)
@@ -75,13 +78,15 @@ def to_json_text(schema: Schema, used: Named) -> Callable[[bytes], bytes]:
 
 
 class Encoder:
+    """Encodes JSON texts with one registered schema, and prefixes the data with the schema's id."""
+
     def __init__(self, subject: str, schema_id: int, codec: Codec) -> None:
         self._subject = subject
         self._head = HEAD.pack(0, schema_id)
         self._codec = codec
 
     def encode(self, text: bytes, *, is_key: bool = False) -> bytes:
-        """From JSON. A key can also be a text without quotation marks. Raises PayloadError."""
+        """Encode a JSON text with the schema. A key can also be a string without quotation marks. Raises PayloadError."""
         problem: Exception | None = None
         for read in (_loaded, bytes.decode) if is_key else (_loaded,):
             try:
@@ -93,7 +98,7 @@ class Encoder:
 
 
 def _loaded(text: bytes) -> Any:
-    """A float would round an id that is written as 9007199254740993.0."""
+    """Parse JSON, and keep large whole numbers exact: a float would round an id that is written as 9007199254740993.0."""
 
     def number(digits: str) -> float:
         is_id = 2**53 <= abs(float(digits)) <= 2**64 and not Decimal(digits) % 1
@@ -103,12 +108,14 @@ def _loaded(text: bytes) -> Any:
 
 
 def _with_all_digits(text: bytes) -> bytes:
-    """JSON on one line. A float would round long decimals."""
+    """Rewrite JSON on one line, without rounding long decimals."""
     return exact.dumps(exact.loads(text, exact.BY_VALUE)).encode(errors="backslashreplace")  # for an unpaired surrogate
 
 
 class AvroCodec:
-    """Bytes are texts in Latin-1, as in Avro's JSON; dates and times are those of ISO 8601, and a union has no type names.
+    """Converts between Avro data and JSON values.
+
+    Bytes are strings in Latin-1, as in Avro's JSON. Dates and times are in ISO 8601, and a union has no type names.
 
     If the whole schema is `bytes`, Confluent's serializers write them without their length.
     """
@@ -139,7 +146,7 @@ class AvroCodec:
 
 
 class JsonCodec:
-    """A value is checked before it is sent, as a topic checks it."""
+    """Converts between JSON data and values. Encoding validates a value against its JSON Schema, as a topic would."""
 
     def __init__(self, text: str, used: Named) -> None:
         self._schema = JsonSchema(text, used.items())
@@ -159,7 +166,7 @@ class JsonCodec:
 
 
 class ProtobufCodec:
-    """Sends the first message of the file."""
+    """Converts between Protobuf data and JSON values. Encoding uses the first message type of the file."""
 
     def __init__(self, text: str, used: Named) -> None:
         self._file = ProtobufSchema(text, used.items()).file

@@ -1,4 +1,4 @@
-"""A Protobuf message as a value of JSON."""
+"""Converts Protobuf messages to JSON values."""
 
 from collections.abc import Iterator, Mapping
 from typing import Any
@@ -12,7 +12,10 @@ from google.protobuf.wrappers_pb2 import BytesValue
 
 
 def value_of(message: Message, pool: DescriptorPool, *, with_defaults: bool = False) -> Any:
-    """An `Any` of a type that the pool lacks has its `value` in base64. This changes the message."""
+    """Convert a Protobuf message to a JSON value. The message may be modified.
+
+    An `Any` of a type that the pool lacks has its `value` in base64.
+    """
     types: Any = _Types(pool)
     _wrap_unknown(message, types)
     return MessageToDict(
@@ -21,7 +24,7 @@ def value_of(message: Message, pool: DescriptorPool, *, with_defaults: bool = Fa
 
 
 class _Types:
-    """A pool in which unknown types are bytes."""
+    """A descriptor pool that resolves unknown message types to `BytesValue`."""
 
     def __init__(self, pool: DescriptorPool) -> None:
         self._pool = pool
@@ -34,6 +37,7 @@ class _Types:
 
 
 def _wrap_unknown(message: Any, types: _Types) -> None:
+    """Wrap the payload of each `Any` of an unknown type in a `BytesValue`, recursively and in place."""
     if message.DESCRIPTOR.full_name != "google.protobuf.Any":
         for inner in _within(message):
             _wrap_unknown(inner, types)
@@ -46,6 +50,7 @@ def _wrap_unknown(message: Any, types: _Types) -> None:
 
 
 def _within(message: Message) -> Iterator[Message]:
+    """Yield the messages in the fields of a message, including those in lists and maps."""
     for field, value in message.ListFields():
         if field.message_type is not None:
             values = [value] if isinstance(value, Message) else value.values() if isinstance(value, Mapping) else value

@@ -1,4 +1,4 @@
-"""Which schemas of a directory a schema uses.
+"""Finds which other schemas of a directory each schema uses.
 
 Avro           names of types that it does not define
 Protobuf       import "shop/customer.proto"
@@ -21,7 +21,10 @@ Source = tuple[str, str, str, str]  # subject, path, type and text
 
 
 def owners_of(sources: Iterable[Source]) -> dict[str, dict[str, str]]:
-    """By subject: the subjects of the schemas that it uses, by the name that it gives to them. Invalid texts use none."""
+    """Return each subject's references, as a map from the name that it uses to the subject that defines it.
+
+    Invalid texts have no references.
+    """
     found: dict[str, dict[str, str]] = {}
     of_type: dict[str, list[Source]] = {}
     for source in sources:
@@ -32,7 +35,10 @@ def owners_of(sources: Iterable[Source]) -> dict[str, dict[str, str]]:
 
 
 def _protobuf(sources: Iterable[Source]) -> dict[str, dict[str, str]]:
-    """An import is a path from some root: the directory, one of its parents or one of its folders."""
+    """Resolve the imports of Protobuf files to subjects.
+
+    An import is a path from some root: the directory, one of its parents or one of its folders.
+    """
     by_path = {path: subject for subject, path, _, _ in sources}
 
     def owner(name: str) -> str | None:
@@ -46,6 +52,7 @@ def _protobuf(sources: Iterable[Source]) -> dict[str, dict[str, str]]:
 
 
 def _json(sources: Iterable[Source]) -> dict[str, dict[str, str]]:
+    """Resolve the `$ref`s of JSON Schemas to subjects, by path or by `$id`."""
     values = {subject: (path, _loaded(text)) for subject, path, _, text in sources}
     owners: dict[str, str] = {path: subject for subject, (path, _) in values.items()}
     owners |= {value["$id"]: subject for subject, (_, value) in values.items() if _has_id(value)}
@@ -77,6 +84,7 @@ def _json_references(value: Any) -> Iterator[str]:
 
 
 def _avro(sources: Iterable[Source]) -> dict[str, dict[str, str]]:
+    """Resolve the type names that Avro schemas use but do not define to the subjects that define them."""
     names = {subject: _AvroNames(_loaded(without_comments(text))) for subject, _, _, text in sources}
     owners = {name: subject for subject, one in names.items() for name in one.defined}
     found = {}
@@ -87,7 +95,10 @@ def _avro(sources: Iterable[Source]) -> dict[str, dict[str, str]]:
 
 
 class _AvroNames:
-    """The full names of types that a schema defines, and those that it uses: a name without a dot can mean two."""
+    """The full names of the types that an Avro schema defines and uses.
+
+    Each entry of `used` lists the candidates for one name, because a name without a dot may or may not be in the namespace.
+    """
 
     def __init__(self, value: Any) -> None:
         self.defined: set[str] = set()

@@ -1,4 +1,4 @@
-"""A schema registry as a client sees it: ours, or any other with Confluent's API."""
+"""An HTTP client for a schema registry: quorumlog's, or any other with Confluent's API."""
 
 import base64
 import json
@@ -34,7 +34,7 @@ Result = TypeVar("Result")
 
 
 class Refusal(AdminError):
-    """The registry's error. `error_code` is the one of its body, or the HTTP status."""
+    """An error response of the registry. `error_code` is the one of its body, or the HTTP status."""
 
     def __init__(self, code: int, message: str, *, status: int) -> None:
         super().__init__(message)
@@ -43,12 +43,15 @@ class Refusal(AdminError):
 
     @property
     def is_unknown(self) -> bool:
-        """There is no such subject, version, schema or setting. Some registries have no modes."""
+        """Whether the registry responded with 404: there is no such subject, version, schema, setting or route."""
         return self.status == NOT_FOUND
 
 
 class Unreachable(Unavailable):
-    """Nothing answers at this URL, or something else than a registry. `status` is that of its response, if there is one."""
+    """No registry responds at this URL: either nothing does, or another kind of server.
+
+    `status` is that of its response, if there is one.
+    """
 
     def __init__(self, message: str, *, status: int | None = None) -> None:
         super().__init__(message)
@@ -56,7 +59,10 @@ class Unreachable(Unavailable):
 
 
 class Registry:
-    """Requests go to the first of several URLs that answers. Several threads may use it."""
+    """A client of a schema registry.
+
+    Requests go to the first of its URLs that responds. It is safe to use from several threads.
+    """
 
     def __init__(
         self,
@@ -67,9 +73,10 @@ class Registry:
         is_direct: bool = False,
         token: Callable[[], str] | None = None,
     ) -> None:
-        """`login` is USER:PASSWORD. That of a URL comes first: https://USER:PASSWORD@HOST. Without one, `token` is sent.
+        """Create the client, without connecting.
 
-        `is_direct`: not through the proxy that the environment names.
+        `login` is USER:PASSWORD. A login in a URL (https://USER:PASSWORD@HOST) takes precedence. Without any, the bearer token
+        from `token` is sent. With `is_direct`, the proxy that the environment names is not used.
         """
         import urllib.request  # most commands that have --registry do not use one, and it costs a tenth of their start
 
@@ -88,11 +95,11 @@ class Registry:
         return bool(self._endpoints[0][1] or self._token)
 
     def get(self, *path: str | int, **query: str | bool) -> Any:
-        """As `send`."""
+        """Send a GET request, and return the JSON response. Raises the same errors as `send`."""
         return self._request("GET", path, None, query)
 
     def find(self, *path: str | int, **query: str | bool) -> Any:
-        """As `get`, but None if the registry has no such thing."""
+        """Send a GET request, and return the JSON response, or None if the status is 404."""
         try:
             return self.get(*path, **query)
         except Refusal as error:
@@ -101,7 +108,10 @@ class Registry:
             raise
 
     def send(self, method: str, *path: str | int, body: Mapping[str, Any] | None = None, **query: str | bool) -> Any:
-        """What the registry answers. A query that is False is left out. Raises Refusal, and Unreachable if no URL answers."""
+        """Send a request, and return the JSON response. Query parameters that are False are left out.
+
+        Raises Refusal for an error response, and Unreachable if no URL responds.
+        """
         return self._request(method, path, body, query)
 
     def _request(
@@ -149,27 +159,30 @@ class Registry:
             raise Unreachable(f"{url} is no schema registry: its answer is not JSON") from None
 
     def check_reachable(self) -> None:
-        """Raises Unreachable soon, and Refusal. Nodes answer this also while the registry has no leader."""
+        """Probe the registry with a short timeout, and raise Unreachable or Refusal if that fails.
+
+        Nodes respond to the probe even while the registry has no leader.
+        """
         self._request("GET", (), None, {}, timeout_s=PROBE_TIMEOUT_S)
 
-    # --- questions that several commands have
+    # --- requests that several commands need
 
     def subjects(self, *, with_deleted: bool = False) -> list[str]:
         return sorted(self.get("subjects", deleted=with_deleted))
 
     def versions(self, subject: str, *, with_deleted: bool = False) -> list[int]:
-        """In order; empty if there is no such subject."""
+        """Return the version numbers of a subject in ascending order, or an empty list if there is no such subject."""
         return sorted(self.find("subjects", subject, "versions", deleted=with_deleted) or ())
 
     def level(self, subject: str = "") -> str:
-        """That applies to the subject; the general one without a subject."""
+        """Return the compatibility level that applies to a subject, or the global one if no subject is given."""
         # Some registries do not know this parameter.
         found = self.find("config", subject, defaultToGlobal=True) if subject else None
         return str((found or self.get("config"))["compatibilityLevel"]).upper()
 
 
 def each(items: Iterable[Item], call: Callable[[Item], Result]) -> list[Result]:
-    """The result for each item, in order. Some requests run at the same time."""
+    """Call a function for each item, several at a time in threads, and return the results in order."""
     pool = ThreadPoolExecutor(AT_ONCE_MAX, "registry")
     try:
         return list(pool.map(call, items))
@@ -178,13 +191,13 @@ def each(items: Iterable[Item], call: Callable[[Item], Result]) -> list[Result]:
 
 
 def reasons_in(messages: Iterable[str]) -> list[str]:
-    """What people need of the messages of a check: registries add the earlier schema and their settings."""
+    """Extract the reasons from the messages of a compatibility check, without the schema and settings that registries add."""
     found = [DESCRIPTION.search(message) or message for message in messages if not message.startswith(ADDED)]
     return [one if isinstance(one, str) else one[1] for one in found]
 
 
 def _redirects() -> "urllib.request.BaseHandler":
-    """A login follows a redirect only within the same server."""
+    """Return a redirect handler that forwards the Authorization header only to the same server."""
     import urllib.request
 
     class Redirects(urllib.request.HTTPRedirectHandler):
@@ -198,7 +211,7 @@ def _redirects() -> "urllib.request.BaseHandler":
 
 
 def _endpoint(url: str, login: str) -> tuple[str, str]:
-    """The URL without credentials, and these. Raises InvalidInput."""
+    """Split a registry URL into the URL without credentials and its login, which defaults to `login`. Raises InvalidInput."""
     try:
         parts = urlsplit(url.strip())
         is_valid = parts.scheme in ("http", "https") and parts.hostname and parts.port != 0 and "@" not in "".join(parts[2:])
@@ -211,7 +224,7 @@ def _endpoint(url: str, login: str) -> tuple[str, str]:
 
 
 def _refusal(error: "urllib.error.HTTPError", url: str) -> AdminError:
-    """With what the body says, if it is that of a registry."""
+    """Convert an HTTP error to a Refusal with the registry's message, or to Unreachable if the server is not a registry."""
     try:
         body = json.loads(error.read(ANSWER_BYTES_MAX))
         code, message = int(body["error_code"]), str(body["message"])

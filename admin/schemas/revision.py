@@ -1,4 +1,4 @@
-"""The schemas of a directory at another commit, read by git itself."""
+"""Reads the schemas of a directory as of a git revision, by running git."""
 
 import io
 import os
@@ -14,7 +14,10 @@ FILE, LINK = b"100", b"120"  # their modes begin with it; modules have another o
 
 
 def files_at(directory: Path, revision: str) -> dict[str, str]:
-    """As `files_in`. Empty if the directory did not exist. Raises AdminError if there is no such revision."""
+    """Read the schema files of a directory as of a git revision, and return their texts by relative path.
+
+    The result is empty if the directory did not exist then. Raises AdminError if there is no such revision.
+    """
     if revision.startswith("-"):
         raise InvalidInput(f"{revision!r} is no revision of git")
     if not _git(directory, "rev-parse", "--verify", "--quiet", f"{revision}^{{commit}}", is_question=True):
@@ -28,7 +31,10 @@ def files_at(directory: Path, revision: str) -> dict[str, str]:
 
 
 def _schemas(directory: Path, start: bytes, tree: Sequence[str], folder: str, seen: set[bytes]) -> Iterator[tuple[str, bytes]]:
-    """The path of each, and a name of its object. `start` names the directory, and `tree` has the words that list the folder."""
+    """Yield the path and the git object name of each schema file in a tree, following links to outside folders.
+
+    `start` is git's name for the directory, and `tree` has the arguments of `git ls-tree` that list the folder.
+    """
     for entry in filter(None, _git(directory, "ls-tree", "-r", "-z", *tree).split(b"\0")):
         head, _, raw_path = entry.partition(b"\t")
         path = folder + os.fsdecode(raw_path)
@@ -47,7 +53,7 @@ def _schemas(directory: Path, start: bytes, tree: Sequence[str], folder: str, se
 
 
 def _leaves(directory: Path, link: str, name: bytes) -> bool:
-    """Whether the link leads neither into the directory nor to a folder around it."""
+    """Return whether a symbolic link leads neither into the directory nor to one of its ancestors."""
     text = os.fsdecode(_git(directory, "cat-file", "blob", name.decode()))
     root = directory.resolve()
     target = Path(os.path.normpath(root / link / ".." / text))
@@ -55,9 +61,9 @@ def _leaves(directory: Path, link: str, name: bytes) -> bool:
 
 
 def _contents(directory: Path, names: Sequence[bytes]) -> Iterator[bytes | None]:
-    """Of objects, all from one process. None for a link that leads to no file of the repository.
+    """Yield the content of each git object, or None for a link that leads to no file of the repository.
 
-    Before each comes a line that ends with its kind and its size.
+    One `git cat-file` process reads them all. It prints a line that ends with the kind and the size before each object.
     """
     text = b"".join(name + b"\n" for name in names)
     output = io.BytesIO(_git(directory, "cat-file", "--batch", "--follow-symlinks", text=text))
@@ -68,7 +74,10 @@ def _contents(directory: Path, names: Sequence[bytes]) -> Iterator[bytes | None]
 
 
 def _git(directory: Path, *words: str, text: bytes = b"", is_question: bool = False) -> bytes:
-    """Its output; nothing for a question that it denies. Raises AdminError."""
+    """Run git in a directory, and return its output. Raises AdminError.
+
+    With `is_question`, a failure without an error message is not an error.
+    """
     environment = dict(os.environ)
     if "GIT_WORK_TREE" not in environment:  # as in hooks: with GIT_DIR alone, git takes `directory` for the top of the repository
         environment.pop("GIT_DIR", None)

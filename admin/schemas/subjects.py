@@ -1,4 +1,4 @@
-"""The versions of one subject, as requests name them and as people read them."""
+"""Lists, registers and formats the versions of one subject."""
 
 import json
 import re
@@ -15,7 +15,7 @@ MARKED = re.compile(f'"{MARK}([-+.0-9eE]+)"')
 
 
 def versions_of(registry: Registry, subject: str, *, with_deleted: bool = False) -> list[int]:
-    """At least one. Raises NotFound, with the name that was perhaps meant."""
+    """Return the version numbers of a subject. Raises NotFound, with a suggested name, if it has none."""
     found = registry.versions(subject, with_deleted=with_deleted)
     if not found:
         raise NotFound(unknown("subject", subject, registry.subjects(with_deleted=with_deleted)))
@@ -23,7 +23,7 @@ def versions_of(registry: Registry, subject: str, *, with_deleted: bool = False)
 
 
 def referring(registry: Registry, subject: str, versions: Iterable[int]) -> list[tuple[str, int]]:
-    """The subject and the version of each schema that uses one of these versions."""
+    """Return the subject and the version of each schema that refers to one of these versions."""
     of_version = each(versions, lambda number: registry.get("subjects", subject, "versions", number, "referencedby"))
     ids = sorted({schema_id for found in of_version for schema_id in found})
     places = each(ids, lambda one: registry.get("schemas", "ids", one, "versions"))
@@ -31,13 +31,19 @@ def referring(registry: Registry, subject: str, versions: Iterable[int]) -> list
 
 
 def register_version(registry: Registry, subject: str, body: Mapping[str, Any], *, normalize: bool = False) -> tuple[int, int]:
-    """The version and the id. A schema that the subject has already gets no new version."""
+    """Register a schema under a subject, and return its version number and id.
+
+    A schema that the subject has already gets no new version.
+    """
     schema_id = registry.send("POST", "subjects", subject, "versions", body=body, normalize=normalize)["id"]
     return registry.send("POST", "subjects", subject, body=body, normalize=normalize)["version"], schema_id
 
 
 def request_body(text: str, schema_type: str, references: Sequence[Mapping[str, Any]] = ()) -> dict[str, Any]:
-    """What registers or finds a schema. Avro is not named: older registries know no other type."""
+    """Build the request body that registers or looks up a schema.
+
+    The type is omitted for Avro, because older registries know no other type.
+    """
     return (
         {"schema": text}
         | ({} if schema_type == "AVRO" else {"schemaType": schema_type})
@@ -46,7 +52,7 @@ def request_body(text: str, schema_type: str, references: Sequence[Mapping[str, 
 
 
 def schema_text(found: Mapping[str, Any]) -> str:
-    """For people: the text of a version or of an id; JSON with line breaks. Each number keeps its value."""
+    """Format the schema in a registry's response for reading. JSON is indented, and each number keeps its value."""
     text = str(found["schema"])
     if found.get("schemaType") == "PROTOBUF":
         return text.rstrip("\n")
