@@ -32,10 +32,10 @@ class ParsedAvro:
         import fastavro
 
         self.names: dict[str, Any] = {}
-        for other in used.values():
-            fastavro.parse_schema(json.loads(other), named_schemas=self.names)
-        around = {"type": "record", "name": AROUND, "fields": [{"name": "value", "type": (own := json.loads(text))}]}
-        self.schema: Any = fastavro.parse_schema(around, named_schemas=self.names)
+        for used_text in used.values():
+            fastavro.parse_schema(json.loads(used_text), named_schemas=self.names)
+        wrapper = {"type": "record", "name": AROUND, "fields": [{"name": "value", "type": (own := json.loads(text))}]}
+        self.schema: Any = fastavro.parse_schema(wrapper, named_schemas=self.names)
         self.is_bytes = (own.get("type") if isinstance(own, dict) else own) == "bytes"
         self._checked = AvroSchema(text, used.items()) if _is_unbounded(self.names) else None
 
@@ -48,8 +48,8 @@ class ParsedAvro:
         if self.is_bytes:  # Confluent's serializers write them without their length
             import fastavro
 
-            fastavro.schemaless_writer(made := io.BytesIO(), "bytes", data)
-            return made.getvalue()
+            fastavro.schemaless_writer(output := io.BytesIO(), "bytes", data)
+            return output.getvalue()
         try:
             if self._checked is not None and (problem := self._checked.mismatch(data, (), _Reading(UNITS_MAX))) is not None:
                 raise ValueError(problem)
@@ -61,7 +61,11 @@ class ParsedAvro:
 def _is_unbounded(names: Mapping[str, Any]) -> bool:
     """Return whether one of the named types contains itself, or has an array of items that take no bytes."""
     try:
-        order = [*TopologicalSorter({name: set(_named_in(one.get("fields", []))) for name, one in names.items()}).static_order()]
+        order = [
+            *TopologicalSorter(
+                {name: set(_named_in(definition.get("fields", []))) for name, definition in names.items()}
+            ).static_order()
+        ]
     except CycleError:
         return True
     empty = {"null"}
@@ -77,9 +81,11 @@ def _is_unbounded(names: Mapping[str, Any]) -> bool:
         return isinstance(schema, list) and any(map(has_empty_items, schema))
 
     for name in filter(names.__contains__, order):
-        if is_empty(one := names[name]) or ("fields" in one and all(is_empty(field["type"]) for field in one["fields"])):
+        if is_empty(definition := names[name]) or (
+            "fields" in definition and all(is_empty(field["type"]) for field in definition["fields"])
+        ):
             empty.add(name)
-    return any(has_empty_items(one.get("fields")) for one in names.values())
+    return any(has_empty_items(definition.get("fields")) for definition in names.values())
 
 
 def _named_in(schema: Any) -> Iterator[str]:
@@ -87,8 +93,8 @@ def _named_in(schema: Any) -> Iterator[str]:
     if isinstance(schema, str):
         yield schema
     elif isinstance(schema, list):
-        for one in schema:
-            yield from _named_in(one)
+        for element in schema:
+            yield from _named_in(element)
     elif isinstance(schema, dict) and schema["type"] in ("record", "error") and "fields" in schema:
         yield schema["name"]
     elif isinstance(schema, dict):

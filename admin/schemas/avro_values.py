@@ -46,11 +46,11 @@ def native(value: Any, schema: Any, names: Names) -> Any:
     match kind, value:
         case "record" | "error", dict():
             types = {field["name"]: field["type"] for field in schema["fields"]}
-            return {name: native(held, types[name], names) if name in types else held for name, held in value.items()}
+            return {name: native(item, types[name], names) if name in types else item for name, item in value.items()}
         case "array", list():
-            return [native(held, schema["items"], names) for held in value]
+            return [native(item, schema["items"], names) for item in value]
         case "map", dict():
-            return {name: native(held, schema["values"], names) for name, held in value.items()}
+            return {name: native(item, schema["values"], names) for name, item in value.items()}
         case "int" | "long", int() | float():  # the library would cut off a fraction, and write an int of any size
             if isinstance(value, bool) or value % 1 or not _is_in_range(value, kind):
                 raise ValueError(f"{json.dumps(value)} is no {kind}")
@@ -62,8 +62,10 @@ def native(value: Any, schema: Any, names: Names) -> Any:
 
 def _refuse_number_as_decimal(value: Any, schemas: list[Any], names: Names) -> None:
     """Raise ValueError if a JSON number is given for a decimal, because it may have been rounded already."""
-    defined = (names.get(one) if isinstance(one, str) else one for one in schemas)
-    if type(value) in (int, float) and any(isinstance(one, dict) and one.get("logicalType") == "decimal" for one in defined):
+    defined = (names.get(schema) if isinstance(schema, str) else schema for schema in schemas)
+    if type(value) in (int, float) and any(
+        isinstance(schema, dict) and schema.get("logicalType") == "decimal" for schema in defined
+    ):
         raise ValueError(f'a decimal is written as a text, so that it keeps its digits: "{value}"')
 
 

@@ -89,28 +89,33 @@ def check(
     details and the one in use must accept the schema. It is not called for the subjects in `unjudged`. `called` returns the name
     of an earlier version for messages.
     """
-    accepted, every, found, changed = earlier, earlier, [], set[str]()  # `every` also has the new schemas that are incompatible
-    for one in directory.schemas:
-        schema = schema_of(one, accepted)
-        outcome = _outcome(one, schema, accepted, called)
+    accepted, every, outcomes, changed = (
+        earlier,
+        earlier,
+        [],
+        set[str](),
+    )  # `every` also has the new schemas that are incompatible
+    for file in directory.schemas:
+        schema = schema_of(file, accepted)
+        outcome = _outcome(file, schema, accepted, called)
         if outcome.status == INVALID and every is not accepted:  # perhaps it needs one of these
-            outcome = _outcome(one, schema_of(one, every), every, called)
-        if consult and one.subject not in unjudged and not changed & {*one.references.values()}:
+            outcome = _outcome(file, schema_of(file, every), every, called)
+        if consult and file.subject not in unjudged and not changed & {*file.references.values()}:
             outcome = _reconsidered(outcome, schema, consult)
         if outcome.status != UNCHANGED:
-            changed.add(one.subject)
+            changed.add(file.subject)
         if outcome.status in (NEW, COMPATIBLE):
-            accepted = with_schema(accepted, one.subject, schema)
+            accepted = with_schema(accepted, file.subject, schema)
         if outcome.status in (NEW, COMPATIBLE, INCOMPATIBLE):
-            every = with_schema(every, one.subject, schema_of(one, every))
-        found.append(outcome)
-    return found
+            every = with_schema(every, file.subject, schema_of(file, every))
+        outcomes.append(outcome)
+    return outcomes
 
 
 def check_one(subject: str, schema: Schema, earlier: State, consult: SecondOpinion) -> Outcome:
     """Check one schema against the earlier versions of its subject. It is in no file, and its references name their versions."""
-    one = SchemaFile(subject, "", schema.type, schema.text)
-    return _reconsidered(_outcome(one, schema, earlier), schema, consult)
+    file = SchemaFile(subject, "", schema.type, schema.text)
+    return _reconsidered(_outcome(file, schema, earlier), schema, consult)
 
 
 def _reconsidered(outcome: Outcome, schema: Schema, consult: SecondOpinion) -> Outcome:
@@ -127,28 +132,28 @@ def _reconsidered(outcome: Outcome, schema: Schema, consult: SecondOpinion) -> O
     return replace(outcome, status=INCOMPATIBLE, problems=problems)
 
 
-def _outcome(one: SchemaFile, schema: Schema, state: State, called: Callable[[int], str] = numbered) -> Outcome:
+def _outcome(file: SchemaFile, schema: Schema, state: State, called: Callable[[int], str] = numbered) -> Outcome:
     """Classify one schema as invalid, new, unchanged, compatible or incompatible, by the local rules."""
 
     def invalid(text: str, line: int = 1) -> Outcome:
-        return Outcome(one.subject, one.path, INVALID, (Problem(INVALID_SCHEMA, text, line),))
+        return Outcome(file.subject, file.path, INVALID, (Problem(INVALID_SCHEMA, text, line),))
 
-    if missing := sorted({other for other in one.references.values() if not state.versions(other)}):
+    if missing := sorted({subject for subject in file.references.values() if not state.versions(subject)}):
         return invalid(f"it refers to the subject {missing[0]}, which has no valid schema")
-    if not one.text.strip():
+    if not file.text.strip():
         return invalid("the file is empty")
     try:
-        new = parse(state, one.subject, schema, is_new=True)
+        new = parse(state, file.subject, schema, is_new=True)
     except RegistryError as error:
         text = str(error).partition(" Error: ")[2] or str(error)
-        return invalid(f"it is not valid {NAMES[one.type]}: {text}", line_of_error(one.text, one.type, text))
-    versions = state.versions(one.subject)
+        return invalid(f"it is not valid {NAMES[file.type]}: {text}", line_of_error(file.text, file.type, text))
+    versions = state.versions(file.subject)
     if not versions:
-        return Outcome(one.subject, one.path, NEW)
+        return Outcome(file.subject, file.path, NEW)
     if any(_is_same(new, schema, version, state) for version in versions):
-        return Outcome(one.subject, one.path, UNCHANGED)
+        return Outcome(file.subject, file.path, UNCHANGED)
     problems = tuple(_problems(schema, versions, state, called))
-    return Outcome(one.subject, one.path, INCOMPATIBLE if problems else COMPATIBLE, problems)
+    return Outcome(file.subject, file.path, INCOMPATIBLE if problems else COMPATIBLE, problems)
 
 
 def _is_same(new: Parsed, schema: Schema, version: Version, state: State) -> bool:
@@ -160,8 +165,8 @@ def _problems(schema: Schema, versions: list[Version], state: State, called: Cal
     level = level_of(config_of(state, versions[0].subject))
     for version in reversed(versions if level.is_transitive else versions[-1:]):
         reads_old, is_read = compared(schema, version, state, called(version.number))
-        if found := (reads_old if level.reads_old else []) + (is_read if level.is_read else []):
-            return list(dict.fromkeys(found))
+        if problems := (reads_old if level.reads_old else []) + (is_read if level.is_read else []):
+            return list(dict.fromkeys(problems))
     return []
 
 
@@ -174,42 +179,46 @@ def compared(new: Schema, version: Version, state: State, name: str) -> tuple[li
     if new.type != version.schema.type:
         problem = Problem(TYPE_CHANGED, f"it is {NAMES[new.type]}, and {name} is {NAMES[version.schema.type]}", 1)
         return [problem], [problem]
-    parsed, old = parse(state, version.subject, new), parse(state, version.subject, version.schema)
+    parsed = parse(state, version.subject, new)
+    old = parse(state, version.subject, version.schema)
     return _unreadable(new, parsed, old, name, is_reader=True), _unreadable(new, old, parsed, name, is_reader=False)
 
 
 def _unreadable(new: Schema, reader: Parsed, writer: Parsed, name: str, *, is_reader: bool) -> list[Problem]:
     """Return the reasons why `reader` cannot read data of `writer`. `is_reader` says whether the new schema is the reader."""
     try:
-        return [_problem(new, found, name, is_reader=is_reader) for found in reader.incompatibilities(writer)]
+        return [_problem(new, incompatibility, name, is_reader=is_reader) for incompatibility in reader.incompatibilities(writer)]
     except (ValueError, RecursionError) as error:
         reason = TOO_DEEP if isinstance(error, RecursionError) else error
         return [Problem(INVALID_SCHEMA, f"it cannot be compared with {name}: {reason}", 1)]
 
 
-def _problem(new: Schema, found: Incompatibility, version: str, *, is_reader: bool) -> Problem:
+def _problem(new: Schema, incompatibility: Incompatibility, version: str, *, is_reader: bool) -> Problem:
     """Describe an incompatibility for the user, with its line in the new schema.
 
     `is_reader` means that the new schema cannot read old data. Otherwise the path refers to the earlier schema, and only its
     parent is sure to be the same in the new one.
     """
-    words = WORDS.get(found.kind, OTHERS)[0 if is_reader else 1]
-    place = found.place if is_reader or new.type == "PROTOBUF" else found.place.rpartition("/")[0]
-    text = words.format(version=version, detail=found.detail[:DETAIL_MAX], text=_text(found, is_reader=is_reader))
-    if types := TYPES.fullmatch(found.detail):
+    words = WORDS.get(incompatibility.kind, OTHERS)[0 if is_reader else 1]
+    path = incompatibility.place if is_reader or new.type == "PROTOBUF" else incompatibility.place.rpartition("/")[0]
+    text = words.format(
+        version=version, detail=incompatibility.detail[:DETAIL_MAX], text=_text(incompatibility, is_reader=is_reader)
+    )
+    if types := TYPES.fullmatch(incompatibility.detail):
         now, before = types.groups() if is_reader else types.groups()[::-1]
         text = f"the type is now {now.lower()}, and was {before.lower()} in {version}"
-    return Problem(found.kind, text, line_of(new.text, new.type, place))
+    return Problem(incompatibility.kind, text, line_of(new.text, new.type, path))
 
 
-def _text(found: Incompatibility, *, is_reader: bool) -> str:
+def _text(incompatibility: Incompatibility, *, is_reader: bool) -> str:
     """Return the text that says what differs between the two schemas, and where."""
     reader, writer = ("new", "earlier") if is_reader else ("earlier", "new")
-    description, detail = found.description, found.detail[:DETAIL_MAX]
+    description = incompatibility.description
+    detail = incompatibility.detail[:DETAIL_MAX]
     if GENERAL.match(description):
         change = None if is_reader else CHANGE.fullmatch(detail)  # which the earlier schema sees the other way round
-        return f"{f'{change[2]} is now {change[1]}' if change else detail}, at {found.place}"
-    text = description.format(place=found.place, detail=detail, reader=reader, writer=writer)
+        return f"{f'{change[2]} is now {change[1]}' if change else detail}, at {incompatibility.place}"
+    text = description.format(place=incompatibility.place, detail=detail, reader=reader, writer=writer)
     return text if not detail or detail in text else f"{text} ({detail})"
 
 
@@ -233,9 +242,9 @@ def with_schema(state: State, subject: str, schema: Schema) -> State:
 
 def with_versions(state: State, versions: Iterable[Version]) -> State:
     """Return the state with these schema versions added."""
-    for one in versions:
-        value = schema_value(one, is_deleted=one.is_deleted)
-        state = state.replay(written_key(Key(SCHEMA, one.subject, one.number)), value)
+    for version in versions:
+        value = schema_value(version, is_deleted=version.is_deleted)
+        state = state.replay(written_key(Key(SCHEMA, version.subject, version.number)), value)
     return state
 
 
@@ -253,8 +262,8 @@ def _next_id(state: State) -> int:
 def of_directory(directory: Directory) -> State:
     """Return a registry state with each schema of a directory as the first version of its subject. Invalid ones are left out."""
     state = State()
-    for one in directory.schemas:
-        schema = schema_of(one, state)
-        if _outcome(one, schema, state).status == NEW:
-            state = with_schema(state, one.subject, schema)
+    for file in directory.schemas:
+        schema = schema_of(file, state)
+        if _outcome(file, schema, state).status == NEW:
+            state = with_schema(state, file.subject, schema)
     return state

@@ -52,8 +52,10 @@ def registry_of(
     if servers.registry:
         return _opened(servers.registry, servers)
     problem = ""
-    for found, is_guess in _of_nodes(servers) if may_guess else _named(servers):
-        anonymous = Registry([found], _tls([found], servers), is_direct=True)  # without a proxy, as the clients of the nodes
+    for candidate, is_guess in _candidate_urls(servers) if may_guess else _named(servers):
+        anonymous = Registry(
+            [candidate], _tls([candidate], servers), is_direct=True
+        )  # without a proxy, as the clients of the nodes
         try:
             anonymous.check_reachable()
         except Unreachable as error:
@@ -61,7 +63,7 @@ def registry_of(
             continue
         except Refusal:
             pass  # it wants a login
-        registry = anonymous if is_guess else _opened(found, servers, is_direct=True)
+        registry = anonymous if is_guess else _opened(candidate, servers, is_direct=True)
         if _has_secrets(servers) and not registry.has_login:
             reason = "no node has named this port; see --registry" if is_guess else "that needs TLS on the way (http_tls)"
             notify(f"{registry} gets no login: {reason}")
@@ -75,18 +77,19 @@ def _has_secrets(servers: Servers) -> bool:
     return servers.security.uses_sasl or bool(servers.registry_login)
 
 
-def _of_nodes(servers: Servers) -> Iterator[tuple[str, bool]]:
+def _candidate_urls(servers: Servers) -> Iterator[tuple[str, bool]]:
     """Yield the URLs at which the nodes may serve the registry, each with whether it is a guess.
 
     A guess saves a request, but gets no login.
     """
-    places, schemes = _places(servers), _schemes(servers)
-    guesses = [(_url(scheme, host, port + HTTP_PORT_OFFSET), True) for scheme in schemes for host, port in places]
+    addresses = _places(servers)
+    schemes = _schemes(servers)
+    guesses = [(_url(scheme, host, port + HTTP_PORT_OFFSET), True) for scheme in schemes for host, port in addresses]
     if not _has_secrets(servers):
         yield from guesses
-    for host, port in places if _has_secrets(servers) and servers.security.uses_tls else ():
-        shown = _certificate_at(host, port + HTTP_PORT_OFFSET, servers)
-        if shown is not None and shown == _certificate_at(host, port, servers):  # so it is the node itself
+    for host, port in addresses if _has_secrets(servers) and servers.security.uses_tls else ():
+        certificate = _certificate_at(host, port + HTTP_PORT_OFFSET, servers)
+        if certificate is not None and certificate == _certificate_at(host, port, servers):  # so it is the node itself
             yield _url("https", host, port + HTTP_PORT_OFFSET), False
     yield from _named(servers)
     if _has_secrets(servers):
@@ -103,7 +106,7 @@ def _named(servers: Servers) -> Iterator[tuple[str, bool]]:
 
 def _places(servers: Servers) -> list[tuple[str, int]]:
     """Return the host and the port of each bootstrap address."""
-    return [place for address in servers.addresses.split(",") if (place := split_address(address.strip()))]
+    return [host_and_port for address in servers.addresses.split(",") if (host_and_port := split_address(address.strip()))]
 
 
 def _schemes(servers: Servers) -> tuple[str, ...]:
@@ -134,12 +137,12 @@ def _http_of(node: Servers) -> dict[str, Any]:
             if facts := [entry.value for result in results for entry in result.configs if entry.name == FACTS]:
                 return dict(json.loads(facts[0]).get("http", {}))
             # For a user who may not describe the settings. Nodes before version 0.3 refuse it.
-            found = connection.send(Request(ApiKey.FIND_COORDINATOR, {"key_type": REGISTRY}, range(1, 4)), PROBE_TIMEOUT_S)
+            coordinator = connection.send(Request(ApiKey.FIND_COORDINATOR, {"key_type": REGISTRY}, range(1, 4)), PROBE_TIMEOUT_S)
     except NodeUnavailable as error:
         if error.is_retriable:
             return {}
         raise
-    return {} if found.error_code else {"port": found.port}
+    return {} if coordinator.error_code else {"port": coordinator.port}
 
 
 def _url(scheme: str, host: str, port: int) -> str:
@@ -149,7 +152,9 @@ def _url(scheme: str, host: str, port: int) -> str:
 def _opened(urls: str, servers: Servers, *, is_direct: bool = False) -> Registry:
     """Create a client for these comma-separated URLs, with the cluster's credentials only if they may be sent there."""
     chosen = urls.split(",")
-    security, login, token = servers.security, servers.registry_login, None
+    security = servers.security
+    login = servers.registry_login
+    token = None
     if not login and security.uses_sasl and _may_get_secrets(chosen, servers):
         if security.mechanism == OAUTHBEARER:
             token = functools.partial(_token, servers)
@@ -167,8 +172,8 @@ def _token(servers: Servers) -> str:
 
 def _hosts(servers: Servers) -> set[str]:
     """Return the host names of the cluster. If one is a loopback name, all loopback names are included."""
-    found = {host for host, _ in _places(servers)}
-    return found | set(LOOPBACK) if found & set(LOOPBACK) else found
+    hosts = {host for host, _ in _places(servers)}
+    return hosts | set(LOOPBACK) if hosts & set(LOOPBACK) else hosts
 
 
 def _tls(urls: list[str], servers: Servers) -> ssl.SSLContext | None:
@@ -186,5 +191,5 @@ def _tls(urls: list[str], servers: Servers) -> ssl.SSLContext | None:
 
 def _may_get_secrets(urls: list[str], servers: Servers) -> bool:
     """Return whether credentials may be sent to all these URLs: they are hosts of the cluster, over HTTPS or loopback."""
-    places = map(urlsplit, urls)
-    return all(url.hostname in _hosts(servers) and (url.scheme == "https" or url.hostname in LOOPBACK) for url in places)
+    parsed_urls = map(urlsplit, urls)
+    return all(url.hostname in _hosts(servers) and (url.scheme == "https" or url.hostname in LOOPBACK) for url in parsed_urls)

@@ -109,8 +109,8 @@ def _stored(registry: Registry, name: str, subject: str) -> Any:
     Some registries do not find an id together with a subject that lacks it. The references in the response name their context.
     """
     path = ("schemas", "ids" if name.isdecimal() else "guids", name)
-    found = registry.find(*path, subject=subject, referenceFormat="qualified") if subject else None
-    return found or registry.get(*path, referenceFormat="qualified")
+    body = registry.find(*path, subject=subject, referenceFormat="qualified") if subject else None
+    return body or registry.get(*path, referenceFormat="qualified")
 
 
 def decode_with(decode: Callable[[bytes], Value], framed: Framed) -> Value:
@@ -129,7 +129,8 @@ class Decoder(Generic[Value]):
     """
 
     def __init__(self, registry: Callable[[], Registry], make: Callable[[Schema, Named], Callable[[bytes], Value]]) -> None:
-        self._registry, self._make = cache(registry), make
+        self._registry = cache(registry)
+        self._make = make
         self._codecs: dict[tuple[str, str], Callable[[bytes], Value]] = {}
         self._failures: dict[tuple[str, str], tuple[type[Exception], str]] = {}  # a traceback would keep the records
 
@@ -178,9 +179,9 @@ def used_schemas(registry: Registry, subject: str, schema: Schema) -> Named:
         for reference in schema.references:
             if reference.name not in used:
                 used_subject = beside(subject, reference.subject)
-                other = read_version(registry, used_subject, reference.version).schema
-                add(used_subject, other)
-                used[reference.name] = other.text
+                used_schema = read_version(registry, used_subject, reference.version).schema
+                add(used_subject, used_schema)
+                used[reference.name] = used_schema.text
 
     add(subject, schema)
     return used

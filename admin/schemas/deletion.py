@@ -32,10 +32,10 @@ class Deletion:
 def plan_deletion(registry: Registry, subject: str, version: int | None = None, *, permanent: bool = False) -> Deletion:
     """Find the versions and schema ids that a deletion would remove, without deleting anything. Raises NotFound."""
     living = registry.versions(subject)
-    known = versions_of(registry, subject, with_deleted=permanent)
-    if version is not None and version not in known:
-        raise NotFound(f"{subject} has no version {version}; it has {some_of(known)}")
-    chosen = known if version is None else [version]
+    versions = versions_of(registry, subject, with_deleted=permanent)
+    if version is not None and version not in versions:
+        raise NotFound(f"{subject} has no version {version}; it has {some_of(versions)}")
+    chosen = versions if version is None else [version]
     ids = each(chosen, lambda number: registry.get("subjects", subject, "versions", number, deleted=True)["id"])
     return Deletion(subject, version, permanent, dict(zip(chosen, ids, strict=True)), bool(set(chosen) & set(living)))
 

@@ -72,14 +72,15 @@ def files_in(directory: Path, on_skipped: Callable[[str], None] = lambda _: None
 
     Raises InvalidInput if a folder or a schema cannot be read.
     """
-    found, seen = {}, {directory.resolve()}
+    texts = {}
+    seen = {directory.resolve()}
     try:
-        for place, folders, names in os.walk(directory, onerror=_raise, followlinks=True):
+        for parent, folders, names in os.walk(directory, onerror=_raise, followlinks=True):
             for name in sorted([*folders, *names]):
-                path = Path(place, name)
+                path = Path(parent, name)
                 relative = path.relative_to(directory).as_posix()
                 if name not in folders and is_schema(relative):
-                    found[relative] = decoded(str(path), _content(path))
+                    texts[relative] = decoded(str(path), _content(path))
                 elif name not in folders:
                     on_skipped(relative)
                 elif not is_searched(name) or (path.is_symlink() and not _leads_elsewhere(path, seen)):
@@ -88,7 +89,7 @@ def files_in(directory: Path, on_skipped: Callable[[str], None] = lambda _: None
             folders.sort()
     except OSError as error:
         raise InvalidInput(f"cannot read {error.filename}: {error.strerror}") from None
-    return found
+    return texts
 
 
 def _raise(error: OSError) -> None:
@@ -104,7 +105,7 @@ def _content(path: Path) -> bytes:
 def _leads_elsewhere(link: Path, seen: set[Path]) -> bool:
     """Return whether a link leads to a folder that does not overlap those in `seen`, and add it to them if so."""
     target = link.resolve()
-    if any(target.is_relative_to(other) or other.is_relative_to(target) for other in seen):
+    if any(target.is_relative_to(folder) or folder.is_relative_to(target) for folder in seen):
         return False
     seen.add(target)
     return True
@@ -144,48 +145,50 @@ def read_directory(files: Files) -> Directory:
     subjects: Mapping[str, Any] = mapping["subjects"]
     paths = _paths(files, subjects, mapping["exclude"])
     bare = {subject: SchemaFile(subject, path, type_of(path) or "", files[path]) for subject, path in paths.items()}
-    owners = owners_of((one.subject, one.path, one.type, one.text) for one in bare.values())
-    made = {}
-    for subject, one in bare.items():
+    owners = owners_of((file.subject, file.path, file.type, file.text) for file in bare.values())
+    schemas = {}
+    for subject, file in bare.items():
         given = _references(subject, subjects.get(subject, {}))
-        references = owners.get(subject, {}) | {str(name): str(other) for name, other in given.items()}
-        made[subject] = SchemaFile(subject, one.path, one.type, one.text, references)
-    levels = {subject: _level(held["compatibility"], subject) for subject, held in subjects.items() if "compatibility" in held}
+        references = owners.get(subject, {}) | {str(name): str(used_subject) for name, used_subject in given.items()}
+        schemas[subject] = SchemaFile(subject, file.path, file.type, file.text, references)
+    levels = {subject: _level(entry["compatibility"], subject) for subject, entry in subjects.items() if "compatibility" in entry}
     if "compatibility" in mapping:
         levels[""] = _level(mapping["compatibility"], "compatibility")
-    uses = {name: sorted({*one.references.values()} & made.keys() - {name}) for name, one in sorted(made.items())}
-    return Directory(tuple(made[subject] for subject in in_order(uses)), levels, mapping)
+    uses = {name: sorted({*file.references.values()} & schemas.keys() - {name}) for name, file in sorted(schemas.items())}
+    return Directory(tuple(schemas[subject] for subject in in_order(uses)), levels, mapping)
 
 
-def _references(subject: str, held: Mapping[str, Any]) -> dict[str, Any]:
+def _references(subject: str, entry: Mapping[str, Any]) -> dict[str, Any]:
     """Return a subject's references from `schemas.yaml`: those of its latest exported version, overridden by explicit ones."""
-    exported = [one for one in held.get("versions") or () if not one.get("deleted")][-1:]
-    found = {one["name"]: one["subject"] for version in exported for one in version.get("references") or ()}
-    return found | _table(held.get("references"), f"{subject}: references")
+    exported = [version for version in entry.get("versions") or () if not version.get("deleted")][-1:]
+    references = {
+        reference["name"]: reference["subject"] for version in exported for reference in version.get("references") or ()
+    }
+    return references | _table(entry.get("references"), f"{subject}: references")
 
 
 def _paths(files: Files, subjects: Mapping[str, Any], excluded: Iterable[str]) -> dict[str, str]:
     """Return the file of each subject: the one that `schemas.yaml` names, or else the one named after the subject."""
-    versions = {str(one.get("file")) for held in subjects.values() for one in held.get("versions") or ()}
-    found: dict[str, str] = {}
-    for subject, held in subjects.items():
-        latest = [one for one in held.get("versions") or () if not one.get("deleted")][-1:]
-        for one in [held] if "file" in held else latest:
-            path = str(PurePosixPath(str(one.get("file"))))
+    versions = {str(version.get("file")) for entry in subjects.values() for version in entry.get("versions") or ()}
+    paths: dict[str, str] = {}
+    for subject, entry in subjects.items():
+        latest = [version for version in entry.get("versions") or () if not version.get("deleted")][-1:]
+        for file_entry in [entry] if "file" in entry else latest:
+            path = str(PurePosixPath(str(file_entry.get("file"))))
             if path not in files or type_of(path) is None:
                 raise wrong(f"the file {path!r} of {subject} does not exist, or is not {', '.join(TYPES)}")
-            found[subject] = path
-    taken = {*found.values(), *versions}
+            paths[subject] = path
+    taken = {*paths.values(), *versions}
     for path in files:
         if path == MAPPING or path in taken or any(fnmatch(path, pattern) for pattern in excluded):
             continue
         subject = re.sub(r"(?i)\.schema$", "", PurePosixPath(path).stem)
-        if subject in found:
+        if subject in paths:
             raise InvalidInput(
-                f"{found[subject]} and {path} have the same subject {subject!r}: rename one, or list it in {MAPPING}"
+                f"{paths[subject]} and {path} have the same subject {subject!r}: rename one, or list it in {MAPPING}"
             )
-        found[subject] = path
-    return found
+        paths[subject] = path
+    return paths
 
 
 def in_order(uses: Mapping[Name, Collection[Name]]) -> list[Name]:
@@ -205,22 +208,22 @@ def _mapping(text: str) -> dict[str, Any]:
 
     try:
         loader: Any = getattr(yaml, "CSafeLoader", yaml.SafeLoader)  # five times as fast, if it is there
-        found = _table(yaml.load(text, loader), MAPPING)
+        document = _table(yaml.load(text, loader), MAPPING)
     except yaml.YAMLError as error:
         raise wrong(" ".join(str(error).split())) from None
-    _check(found, ENTRIES, "the file")
-    subjects = {name: _table(held, f"subject {name}") for name, held in _table(found.get("subjects"), "subjects").items()}
-    for name, held in subjects.items():
-        _check(held, OF_SUBJECTS, f"subject {name}")
-        versions = held.get("versions") or []
+    _check(document, ENTRIES, "the file")
+    subjects = {name: _table(entry, f"subject {name}") for name, entry in _table(document.get("subjects"), "subjects").items()}
+    for name, entry in subjects.items():
+        _check(entry, OF_SUBJECTS, f"subject {name}")
+        versions = entry.get("versions") or []
         if not isinstance(versions, list) or not all(map(_is_version, versions)):
             raise wrong(f"subject {name}: its versions are not as `quorumlog schema export` writes them")
-    return found | {"subjects": subjects, "exclude": _patterns(found.get("exclude"))}
+    return document | {"subjects": subjects, "exclude": _patterns(document.get("exclude"))}
 
 
 def _patterns(value: Any) -> list[str]:
     patterns = [] if value is None else value if isinstance(value, list) else [value]
-    if not all(isinstance(one, str) for one in patterns):
+    if not all(isinstance(pattern, str) for pattern in patterns):
         raise wrong(f"exclude must be a text or a list of texts, not {str(value)[:100]!r}")
     return patterns
 
@@ -228,28 +231,28 @@ def _patterns(value: Any) -> list[str]:
 def _is_version(value: Any) -> bool:
     references = (value.get("references") or []) if isinstance(value, dict) else None
     return isinstance(references, list) and all(
-        isinstance(one, dict) and one.keys() >= {"name", "subject", "version"} for one in references
+        isinstance(reference, dict) and reference.keys() >= {"name", "subject", "version"} for reference in references
     )
 
 
-def _table(value: Any, place: str) -> dict[str, Any]:
+def _table(value: Any, location: str) -> dict[str, Any]:
     """Return a YAML mapping with string keys, or an empty one for null. Raises InvalidInput for any other value."""
     if value is not None and not isinstance(value, dict):
-        raise wrong(f"{place} must be a mapping, not {str(value)[:100]!r}")
-    return {str(key): held for key, held in (value or {}).items()}
+        raise wrong(f"{location} must be a mapping, not {str(value)[:100]!r}")
+    return {str(key): item for key, item in (value or {}).items()}
 
 
-def _check(found: Mapping[str, Any], known: frozenset[str], place: str) -> None:
-    if unknown := sorted(set(found) - known):
-        raise wrong(f"{place} has the unknown entry {unknown[0]!r}; allowed are {', '.join(sorted(known))}")
+def _check(entries: Mapping[str, Any], allowed: frozenset[str], location: str) -> None:
+    if unknown := sorted(set(entries) - allowed):
+        raise wrong(f"{location} has the unknown entry {unknown[0]!r}; allowed are {', '.join(sorted(allowed))}")
 
 
-def _level(value: Any, place: str) -> str:
+def _level(value: Any, location: str) -> str:
     from quorumlog.registry.compatibility import Level
 
     level = str(value).upper()
     if level not in Level.__members__:
-        raise wrong(f"{place}: there is no level {str(value)!r}; allowed are {', '.join(Level.__members__)}")
+        raise wrong(f"{location}: there is no level {str(value)!r}; allowed are {', '.join(Level.__members__)}")
     return level
 
 

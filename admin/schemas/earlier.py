@@ -33,18 +33,19 @@ def of_registry(registry: Registry, directory: Directory, wanted: Mapping[str, s
     Returns them as a state, with the registry's compatibility level of each subject. `wanted` has levels that will apply instead,
     and so decide which versions are needed. Raises AdminError.
     """
-    subjects = {one.subject for one in directory.schemas}
-    subjects |= {other for one in directory.schemas for other in one.references.values()}
+    subjects = {file.subject for file in directory.schemas}
+    subjects |= {used_subject for file in directory.schemas for used_subject in file.references.values()}
     ordered = sorted(subjects)
     levels = dict(zip(ordered, each(ordered, registry.level), strict=True))
-    places = each(ordered, lambda subject: _compared(registry, subject, wanted.get(subject, levels[subject])))
+    version_lists = each(ordered, lambda subject: _compared(registry, subject, wanted.get(subject, levels[subject])))
     state = with_levels(State(), levels)
-    return with_versions(state, versions_at(registry, [place for found in places for place in found])), levels
+    return with_versions(state, versions_at(registry, [key for keys in version_lists for key in keys])), levels
 
 
 def check_body(registry: Registry, subject: str, body: Mapping[str, Any]) -> Outcome:
     """Check whether the schema in a request body may become the next version of a subject. Raises AdminError."""
-    schema, level = read_schema(body), registry.level(subject)
+    schema = read_schema(body)
+    level = registry.level(subject)
     versions = versions_at(registry, [*_compared(registry, subject, level), *_used(subject, schema)])
     state = with_versions(with_levels(State(), {normal(subject): level}), versions)
     return check_one(normal(subject), schema, state, partial(opinion_of, registry))
@@ -55,7 +56,7 @@ def problems_between(
 ) -> tuple[list[Problem], list[Problem]]:
     """Return why the new schema cannot read data of the old one, and why the old one cannot read data of the new one."""
     schemas = [read_schema(old), read_schema(new)]
-    state = with_versions(State(), versions_at(registry, [place for schema in schemas for place in _used(subject, schema)]))
+    state = with_versions(State(), versions_at(registry, [key for schema in schemas for key in _used(subject, schema)]))
     version = Version(subject, old["version"], old["id"], schemas[0])
     return compared(schemas[1], version, state, numbered(version.number))
 
@@ -74,14 +75,14 @@ def _compared(registry: Registry, subject: str, level: str) -> list[Place]:
 
 def versions_at(registry: Registry, places: Iterable[Place]) -> list[Version]:
     """Fetch these versions and all to which they refer, directly or indirectly, even if they are deleted."""
-    found: dict[Place, Version] = {}
+    versions: dict[Place, Version] = {}
     wanted = sorted(set(places))
     while wanted:
-        for version in each(wanted, lambda place: read_version(registry, *place)):
-            found[version.subject, version.number] = version
-        used = {place for one in found.values() for place in _used(one.subject, one.schema)}
-        wanted = sorted(used - found.keys())
-    return [found[place] for place in sorted(found)]
+        for version in each(wanted, lambda key: read_version(registry, *key)):
+            versions[version.subject, version.number] = version
+        used = {key for version in versions.values() for key in _used(version.subject, version.schema)}
+        wanted = sorted(used - versions.keys())
+    return [versions[key] for key in sorted(versions)]
 
 
 def read_version(registry: Registry, subject: str, number: int) -> Version:
@@ -103,9 +104,9 @@ def opinion_of(registry: Registry, subject: str, schema: Schema) -> list[str] | 
         if not error.is_unknown:
             return [str(error)]
     try:
-        answer = registry.send("POST", "compatibility", "subjects", subject, "versions", body=body, verbose=True)
+        response = registry.send("POST", "compatibility", "subjects", subject, "versions", body=body, verbose=True)
     except Refusal as error:
         if error.is_unknown:  # Apicurio compares with single versions only
             raise NoOpinion from None
         raise
-    return [] if answer["is_compatible"] else reasons_in(answer.get("messages") or ["it is not compatible"])
+    return [] if response["is_compatible"] else reasons_in(response.get("messages") or ["it is not compatible"])

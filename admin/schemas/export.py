@@ -42,11 +42,11 @@ def export_to(directory: Path, registry: Registry, *, prefix: str = "", latest: 
     if directory.exists() and any(directory.iterdir()):
         raise InvalidInput(f"{directory} is not empty")
     names = [name for name in registry.subjects(with_deleted=not latest) if name.startswith(prefix)]
-    found = [one for one in each(names, lambda name: _exported(registry, name, latest=latest)) if one.bodies]
-    subjects = {one.subject: _latest(one, directory) if latest else _all(one, directory) for one in found}
+    exports = [exported for exported in each(names, lambda name: _exported(registry, name, latest=latest)) if exported.bodies]
+    subjects = {exported.subject: _latest(exported, directory) if latest else _all(exported, directory) for exported in exports}
     mapping = {"compatibility": registry.level(), "subjects": {name: entry for name, entry in subjects.items() if entry}}
     _write(directory / MAPPING, yaml.safe_dump(mapping, allow_unicode=True, sort_keys=False, width=YAML_WIDTH))
-    return found
+    return exports
 
 
 def _exported(registry: Registry, subject: str, *, latest: bool) -> Exported:
@@ -60,31 +60,36 @@ def _exported(registry: Registry, subject: str, *, latest: bool) -> Exported:
     return Exported(subject, bodies, config, mode.get("mode", ""))
 
 
-def _all(one: Exported, directory: Path) -> dict[str, Any]:
+def _all(exported: Exported, directory: Path) -> dict[str, Any]:
     """Write each version of a subject to a file, and return the subject's entry for `schemas.yaml`.
 
     The texts stay exact, because schemas are compared by them.
     """
     versions = []
-    for body in one.bodies:
-        path = f"{file_name(one.subject)}/{body['version']}{_suffix(body)}"
+    for body in exported.bodies:
+        path = f"{file_name(exported.subject)}/{body['version']}{_suffix(body)}"
         _write(directory / path, str(body["schema"]))
         entry = {"version": body["version"], "id": body["id"], "file": path} | {key: body[key] for key in KEPT if body.get(key)}
         versions.append(entry | ({"deleted": True} if body["deleted"] else {}))
-    config = {key: value for key, value in one.config.items() if key != LEVEL}
-    level = {"compatibility": one.config[LEVEL]} if LEVEL in one.config else {}
-    return level | ({"config": config} if config else {}) | ({"mode": one.mode} if one.mode else {}) | {"versions": versions}
+    config = {key: value for key, value in exported.config.items() if key != LEVEL}
+    level = {"compatibility": exported.config[LEVEL]} if LEVEL in exported.config else {}
+    return (
+        level
+        | ({"config": config} if config else {})
+        | ({"mode": exported.mode} if exported.mode else {})
+        | {"versions": versions}
+    )
 
 
-def _latest(one: Exported, directory: Path) -> dict[str, Any]:
+def _latest(exported: Exported, directory: Path) -> dict[str, Any]:
     """Write a subject's latest schema to a file, and return its entry for `schemas.yaml`, which is empty if none is needed."""
-    (body,) = one.bodies
-    name = file_name(one.subject.removesuffix(_suffix(body))) + _suffix(body)
+    (body,) = exported.bodies
+    name = file_name(exported.subject.removesuffix(_suffix(body))) + _suffix(body)
     _write(directory / name, f"{schema_text(body)}\n")
     references = {reference["name"]: reference["subject"] for reference in body.get("references") or ()}
     return (
-        ({"file": name} if name != f"{one.subject}{_suffix(body)}" else {})
-        | ({"compatibility": one.config[LEVEL]} if LEVEL in one.config else {})
+        ({"file": name} if name != f"{exported.subject}{_suffix(body)}" else {})
+        | ({"compatibility": exported.config[LEVEL]} if LEVEL in exported.config else {})
         | ({"references": references} if references else {})
     )
 

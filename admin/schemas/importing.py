@@ -31,40 +31,42 @@ def register(registry: Registry, found: Directory, outcomes: Sequence["Outcome"]
     """Register the schemas that have passed their check. Each row has subject, version, id and status."""
     from quorumlog.admin.schemas.checking import UNCHANGED
 
-    status = {one.subject: one.status for one in outcomes}
+    status = {outcome.subject: outcome.status for outcome in outcomes}
     if not dry_run:
         for subject in sorted(status.keys() & found.levels.keys()):
             if registry.level(subject) != found.levels[subject]:
                 registry.send("PUT", "config", subject, body={"compatibility": found.levels[subject]})
     rows = []
-    for one in found.schemas:
-        row: Row = {"subject": one.subject, "version": None, "id": None, "status": status[one.subject]}
-        if status[one.subject] == UNCHANGED:
-            row |= _place(registry, one.subject, _body(registry, one))
+    for file in found.schemas:
+        row: Row = {"subject": file.subject, "version": None, "id": None, "status": status[file.subject]}
+        if status[file.subject] == UNCHANGED:
+            row |= _version_and_id(registry, file.subject, _body(registry, file))
         elif not dry_run:
-            body = _body(registry, one)
-            registry.send("POST", "subjects", one.subject, "versions", body=body)
-            row |= _place(registry, one.subject, body) | {"status": "registered"}
+            body = _body(registry, file)
+            registry.send("POST", "subjects", file.subject, "versions", body=body)
+            row |= _version_and_id(registry, file.subject, body) | {"status": "registered"}
         rows.append(row)
     return rows
 
 
-def _body(registry: Registry, one: SchemaFile) -> dict[str, Any]:
+def _body(registry: Registry, file: SchemaFile) -> dict[str, Any]:
     """Return the request body for a schema file, with references to the latest registered versions."""
-    latest = {other: registry.versions(other)[-1] for other in set(one.references.values())}
-    references = [{"name": name, "subject": other, "version": latest[other]} for name, other in sorted(one.references.items())]
-    return request_body(one.text, one.type, references)
+    latest = {subject: registry.versions(subject)[-1] for subject in set(file.references.values())}
+    references = [
+        {"name": name, "subject": subject, "version": latest[subject]} for name, subject in sorted(file.references.items())
+    ]
+    return request_body(file.text, file.type, references)
 
 
-def _place(registry: Registry, subject: str, body: Mapping[str, Any]) -> Row:
+def _version_and_id(registry: Registry, subject: str, body: Mapping[str, Any]) -> Row:
     """Look up the version and the id of a schema. The result is empty if the subject has it only with other references."""
     try:
-        held = registry.send("POST", "subjects", subject, body=body)
+        response = registry.send("POST", "subjects", subject, body=body)
     except Refusal as error:
         if error.is_unknown:
             return {}
         raise
-    return {"version": held["version"], "id": held["id"]}
+    return {"version": response["version"], "id": response["id"]}
 
 
 # --- an export
@@ -88,19 +90,24 @@ class Copy:
 def copies_in(found: Directory, files: Files) -> list[Copy]:
     """Return all schema versions of an exported directory, each after those that it uses. Raises AdminError."""
     copies = {}
-    for subject, held in found.mapping["subjects"].items():
-        for entry in held.get("versions") or ():
+    for subject, subject_entry in found.mapping["subjects"].items():
+        for entry in subject_entry.get("versions") or ():
             copy = _copy(subject, entry, files)
             copies[subject, copy.version] = copy
-    uses = {place: sorted(copy.uses & copies.keys()) for place, copy in sorted(copies.items())}
-    return [copies[place] for place in in_order(uses)]
+    uses = {key: sorted(copy.uses & copies.keys()) for key, copy in sorted(copies.items())}
+    return [copies[key] for key in in_order(uses)]
 
 
 def _copy(subject: str, entry: Mapping[str, Any], files: Files) -> Copy:
     try:
-        path, version, schema_id = str(entry["file"]), int(entry["version"]), int(entry["id"])
-        text, schema_type = files[path], TYPES[Path(path).suffix.lower()]
-        uses = frozenset((beside(subject, str(one["subject"])), int(one["version"])) for one in entry.get("references") or ())
+        path = str(entry["file"])
+        version = int(entry["version"])
+        schema_id = int(entry["id"])
+        text = files[path]
+        schema_type = TYPES[Path(path).suffix.lower()]
+        uses = frozenset(
+            (beside(subject, str(reference["subject"])), int(reference["version"])) for reference in entry.get("references") or ()
+        )
     except (KeyError, ValueError, TypeError, AttributeError) as error:
         raise wrong(f"{subject}: a version needs `version`, `id` and an existing `file`: {error!r}") from None
     more = {key: entry[key] for key in ("metadata", "ruleSet") if key in entry}
@@ -115,24 +122,24 @@ def import_copies(registry: Registry, copies: Sequence[Copy], found: Directory, 
     """
     if not copies:
         return []
-    present = each(copies, lambda one: _is_present(registry, one))
-    new = [one for one, is_present in zip(copies, present, strict=True) if not is_present]
+    present = each(copies, lambda copy: _is_present(registry, copy))
+    new = [copy for copy, is_present in zip(copies, present, strict=True) if not is_present]
     if not dry_run:
         changed = []
         try:
-            for subject in sorted({one.subject for one in new}):  # forced: what is there is the same
+            for subject in sorted({copy.subject for copy in new}):  # forced: what is there is the same
                 _allow_ids(registry, subject)
                 changed.append(subject)
-            for one in new:
-                registry.send("POST", "subjects", one.subject, "versions", body=one.body)
-            for one in reversed(new):
-                if one.is_deleted:
-                    registry.send("DELETE", "subjects", one.subject, "versions", one.version)
+            for copy in new:
+                registry.send("POST", "subjects", copy.subject, "versions", body=copy.body)
+            for copy in reversed(new):
+                if copy.is_deleted:
+                    registry.send("DELETE", "subjects", copy.subject, "versions", copy.version)
         finally:
             for subject in changed:
                 _restore(registry, subject, found.mapping["subjects"][subject])
     done = "new" if dry_run else "registered"
-    return [one.row | {"status": "unchanged" if is_present else done} for one, is_present in zip(copies, present, strict=True)]
+    return [copy.row | {"status": "unchanged" if is_present else done} for copy, is_present in zip(copies, present, strict=True)]
 
 
 def _allow_ids(registry: Registry, subject: str) -> None:
@@ -145,15 +152,15 @@ def _allow_ids(registry: Registry, subject: str) -> None:
         raise
 
 
-def _is_present(registry: Registry, one: Copy) -> bool:
+def _is_present(registry: Registry, copy: Copy) -> bool:
     """Return whether the registry already has this version. Raises AdminError if its number or id belongs to another schema."""
-    for path in (("subjects", one.subject, "versions", one.version), ("schemas", "ids", one.body["id"])):
-        held = registry.find(*path, **({"deleted": True} if path[0] == "subjects" else {"subject": one.subject}))
-        if held is None:
+    for path in (("subjects", copy.subject, "versions", copy.version), ("schemas", "ids", copy.body["id"])):
+        stored = registry.find(*path, **({"deleted": True} if path[0] == "subjects" else {"subject": copy.subject}))
+        if stored is None:
             continue
-        if held.get("id", one.body["id"]) != one.body["id"] or _form(held) != _form(one.body):
-            place = f"version {one.version} of {one.subject}" if path[0] == "subjects" else f"the id {one.body['id']}"
-            raise AdminError(f"in {registry}, {place} is another schema; nothing was imported")
+        if stored.get("id", copy.body["id"]) != copy.body["id"] or _form(stored) != _form(copy.body):
+            location = f"version {copy.version} of {copy.subject}" if path[0] == "subjects" else f"the id {copy.body['id']}"
+            raise AdminError(f"in {registry}, {location} is another schema; nothing was imported")
         if path[0] == "subjects":
             return True
     return False
@@ -168,13 +175,13 @@ def _form(body: Mapping[str, Any]) -> Any:
     return json.loads(body["schema"])
 
 
-def _restore(registry: Registry, subject: str, held: Mapping[str, Any]) -> None:
+def _restore(registry: Registry, subject: str, entry: Mapping[str, Any]) -> None:
     """Give a subject the mode and the configuration that its export records, which ends the temporary IMPORT mode."""
-    config = dict(held.get("config") or {}) | ({"compatibility": held["compatibility"]} if "compatibility" in held else {})
+    config = dict(entry.get("config") or {}) | ({"compatibility": entry["compatibility"]} if "compatibility" in entry else {})
     if config:
         registry.send("PUT", "config", subject, body=config)
-    if "mode" in held:
-        registry.send("PUT", "mode", subject, body={"mode": held["mode"]})
+    if "mode" in entry:
+        registry.send("PUT", "mode", subject, body={"mode": entry["mode"]})
         return
     try:
         registry.send("DELETE", "mode", subject)

@@ -9,8 +9,8 @@ INHERITED = "INHERITED"
 
 def own_level(registry: Registry, subject: str) -> str | None:
     """Return the compatibility level that is set on the subject itself, or None if the global one applies."""
-    found = registry.find("config", subject)
-    return None if found is None else str(found["compatibilityLevel"])
+    config = registry.find("config", subject)
+    return None if config is None else str(config["compatibilityLevel"])
 
 
 def change_level(registry: Registry, subject: str | None, level: str) -> None:

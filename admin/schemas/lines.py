@@ -30,41 +30,45 @@ def line_of(text: str, schema_type: str, place: str) -> int | None:
 
 def line_of_error(text: str, schema_type: str, message: str) -> int:
     """Guess the line number to which a parser's error message refers, from a line, a path or a quoted word in it."""
-    if found := NAMED_LINE.search(message):
-        return int(found[1])
-    if found := NAMED_PLACE.search(message):
-        return line_of(text, schema_type, found[0]) or 1
+    if match := NAMED_LINE.search(message):
+        return int(match[1])
+    if match := NAMED_PLACE.search(message):
+        return line_of(text, schema_type, match[0]) or 1
     quoted = next((word for word in QUOTED.findall(message) if word in text), "")
     return text.count("\n", 0, text.find(quoted)) + 1
 
 
 def _places(text: str) -> Iterator[tuple[Pointer, int]]:
     """Yield the pointer and the line number of each key and each value in a JSON text."""
-    place: list[str] = []
+    path: list[str] = []
     inside: list[str] = []  # brackets
-    key, is_value, line, end = "", True, 1, 0
+    key = ""
+    is_value = True
+    line = 1
+    end = 0
     for token in TOKEN.finditer(text):
-        line, end = line + text.count("\n", end, token.start()), token.start()
+        line = line + text.count("\n", end, token.start())
+        end = token.start()
         word = token[0]
         if word in "]}" and inside:
             inside.pop()
-            place = place[:-1] if place else place
+            path = path[:-1] if path else path
             is_value = False
         elif word == ",":
-            if inside and inside[-1] == "[" and place:
-                place[-1] = str(int(place[-1]) + 1)
+            if inside and inside[-1] == "[" and path:
+                path[-1] = str(int(path[-1]) + 1)
             is_value = bool(inside) and inside[-1] == "["
         elif word == ":":
             is_value = True
         elif inside and inside[-1] == "{" and not is_value:
             key = word[1:-1]
-            place[-1] = key
-            yield tuple(place), line
+            path[-1] = key
+            yield tuple(path), line
         else:
-            yield tuple(place), line
+            yield tuple(path), line
             if word in "[{":
                 inside.append(word)
-                place.append("0" if word == "[" else "")
+                path.append("0" if word == "[" else "")
                 is_value = word == "["
 
 
@@ -73,8 +77,8 @@ def _line_in_protobuf(text: str, parts: Pointer) -> int | None:
     start = 0
     for part in parts:
         pattern = rf"=\s*{part}\b" if part.isdecimal() else rf"\b(?:message|enum|oneof|group)\s+{re.escape(part)}\b"
-        found = re.compile(pattern).search(text, start)
-        if found is None:
+        match = re.compile(pattern).search(text, start)
+        if match is None:
             break
-        start = found.start()
+        start = match.start()
     return text.count("\n", 0, start) + 1

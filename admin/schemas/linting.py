@@ -40,10 +40,10 @@ def lint(directory: Directory, ignored: Collection[str] = ()) -> list[Outcome]:
     ]
 
 
-def _warnings(one: SchemaFile, ignored: Collection[str]) -> tuple[Problem, ...]:
-    find: Callable[[str], Iterator[Found]] = {"AVRO": _avro, "JSON": _json, "PROTOBUF": _protobuf}[one.type]
-    found = [found for found in find(one.text) if found[0] not in ignored]
-    return tuple(Problem(rule, text, line_of(one.text, one.type, place), is_warning=True) for rule, place, text in found)
+def _warnings(file: SchemaFile, ignored: Collection[str]) -> tuple[Problem, ...]:
+    find: Callable[[str], Iterator[Found]] = {"AVRO": _avro, "JSON": _json, "PROTOBUF": _protobuf}[file.type]
+    warnings = [warnings for warnings in find(file.text) if warnings[0] not in ignored]
+    return tuple(Problem(rule, text, line_of(file.text, file.type, path), is_warning=True) for rule, path, text in warnings)
 
 
 def _avro(text: str) -> Iterator[Found]:
@@ -53,37 +53,39 @@ def _avro(text: str) -> Iterator[Found]:
     yield from _avro_type(value, "")
 
 
-def _avro_type(value: Any, place: str) -> Iterator[Found]:
+def _avro_type(value: Any, path: str) -> Iterator[Found]:
     if isinstance(value, list):
         for index, branch in enumerate(value):
-            yield from _avro_type(branch, f"{place}/{index}")
+            yield from _avro_type(branch, f"{path}/{index}")
     if not isinstance(value, dict):
         return
-    kind, logical = value.get("type"), value.get("logicalType")
+    kind = value.get("type")
+    logical = value.get("logicalType")
     if isinstance(logical, str) and isinstance(kind, str) and kind not in LOGICAL_TYPES.get(logical, (kind,)):
         allowed = " or ".join(LOGICAL_TYPES[logical])
         yield (
             "IGNORED_LOGICAL_TYPE",
-            f"{place}/logicalType",
+            f"{path}/logicalType",
             f"libraries ignore {logical} for the type {kind}: it needs {allowed}",
         )
     if kind == "enum" and "default" not in value:
         text = f"the enum {value['name']} has no default: consumers with this schema cannot read symbols that are added later"
-        yield "ENUM_WITHOUT_DEFAULT", place, text
+        yield "ENUM_WITHOUT_DEFAULT", path, text
     for index, field in enumerate(value["fields"] if kind in ("record", "error") else ()):
-        yield from _avro_field(field, f"{place}/fields/{index}")
+        yield from _avro_field(field, f"{path}/fields/{index}")
     for key in ("type", "items", "values"):
-        yield from _avro_type(value.get(key), f"{place}/{key}")
+        yield from _avro_type(value.get(key), f"{path}/{key}")
 
 
-def _avro_field(field: Any, place: str) -> Iterator[Found]:
-    name, kind = field["name"], field["type"]
+def _avro_field(field: Any, path: str) -> Iterator[Found]:
+    name = field["name"]
+    kind = field["type"]
     if "logicalType" in field:
         text = f'libraries ignore the logicalType of the field {name}: write "type": {{"type": ..., "logicalType": ...}}'
-        yield "IGNORED_LOGICAL_TYPE", place, text
+        yield "IGNORED_LOGICAL_TYPE", path, text
     if isinstance(kind, list) and "null" in kind and "default" not in field:
-        yield "NULL_WITHOUT_DEFAULT", place, f"the field {name} can be null and has no default: data without it cannot be read"
-    yield from _avro_type(kind, f"{place}/type")
+        yield "NULL_WITHOUT_DEFAULT", path, f"the field {name} can be null and has no default: data without it cannot be read"
+    yield from _avro_type(kind, f"{path}/type")
 
 
 def _json(text: str) -> Iterator[Found]:
@@ -93,7 +95,7 @@ def _json(text: str) -> Iterator[Found]:
     yield from _open_objects(value, "")
 
 
-def _open_objects(value: Any, place: str) -> Iterator[Found]:
+def _open_objects(value: Any, path: str) -> Iterator[Found]:
     """Yield a warning for each object in a JSON Schema that has properties and allows additional ones."""
     if (
         isinstance(value, dict)
@@ -103,11 +105,11 @@ def _open_objects(value: Any, place: str) -> Iterator[Found]:
         text = (
             "it accepts any further property, so BACKWARD refuses each one that is added later: set additionalProperties to false"
         )
-        yield "OPEN_OBJECT", place, text
-    held = value.items() if isinstance(value, dict) else enumerate(value) if isinstance(value, list) else ()
-    for key, inner in held:
+        yield "OPEN_OBJECT", path, text
+    children = value.items() if isinstance(value, dict) else enumerate(value) if isinstance(value, list) else ()
+    for key, inner in children:
         if key not in ("enum", "const", "default", "examples"):
-            yield from _open_objects(inner, f"{place}/{str(key).replace('~', '~0').replace('/', '~1')}")
+            yield from _open_objects(inner, f"{path}/{str(key).replace('~', '~0').replace('/', '~1')}")
 
 
 def _protobuf(text: str) -> Iterator[Found]:
@@ -116,10 +118,14 @@ def _protobuf(text: str) -> Iterator[Found]:
         yield "NO_DEFINITIONS", "", "it defines nothing: a comment with // ends at a line feed, and not at a carriage return"
     elif not file.package:
         yield "NO_PACKAGE", "", "there is no package: another schema can define the same names"
-    left = [(one, "") for one in file.elements]
-    while left:
-        one, place = left.pop()
-        if isinstance(one, Block) and one.kind == "message":
-            left += [(inner, f"{place}/{one.name}") for inner in reversed(one.elements)]
-        elif isinstance(one, Field) and (one.label == "required" or REQUIRED in one.options):
-            yield "REQUIRED_FIELD", f"{place}/{one.number}", f"the field {one.name} is required, so it can never be removed"
+    pending = [(element, "") for element in file.elements]
+    while pending:
+        element, path = pending.pop()
+        if isinstance(element, Block) and element.kind == "message":
+            pending += [(inner, f"{path}/{element.name}") for inner in reversed(element.elements)]
+        elif isinstance(element, Field) and (element.label == "required" or REQUIRED in element.options):
+            yield (
+                "REQUIRED_FIELD",
+                f"{path}/{element.number}",
+                f"the field {element.name} is required, so it can never be removed",
+            )

@@ -62,7 +62,8 @@ class Payloads:
 
     def encoder(self, subject: str) -> "Encoder | None":
         """Return an encoder for the latest schema of the subject, or None if it has no schema."""
-        if (latest := self._registry.find("subjects", subject, "versions", "latest")) is None:
+        latest = self._registry.find("subjects", subject, "versions", "latest")
+        if latest is None:
             return None
         schema = read_schema(latest)
         used = used_schemas(self._registry, latest.get("subject", subject), schema)  # the response names the context
@@ -127,22 +128,23 @@ class AvroCodec:
         import fastavro
 
         source = io.BytesIO(self._parsed.readable(data))
-        found: Any = fastavro.schemaless_reader(source, self._parsed.schema, None)
+        wrapper: Any = fastavro.schemaless_reader(source, self._parsed.schema, None)
         if any(source.read()):  # some producers send a whole buffer, with zeros behind the data
             raise ValueError("it is longer than its schema says")
-        return found["value"]
+        return wrapper["value"]
 
     def encode(self, value: Any) -> bytes:
         import fastavro
 
-        made, parsed = io.BytesIO(), self._parsed
+        output = io.BytesIO()
+        parsed = self._parsed
         fastavro.schemaless_writer(
-            made, parsed.schema, native({"value": value}, parsed.schema, parsed.names), strict_allow_default=True
+            output, parsed.schema, native({"value": value}, parsed.schema, parsed.names), strict_allow_default=True
         )
         if parsed.is_bytes:
-            bare: Any = fastavro.schemaless_reader(io.BytesIO(made.getvalue()), "bytes", None)
+            bare: Any = fastavro.schemaless_reader(io.BytesIO(output.getvalue()), "bytes", None)
             return bytes(bare)
-        return made.getvalue()
+        return output.getvalue()
 
 
 class JsonCodec:

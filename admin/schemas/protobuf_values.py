@@ -54,4 +54,4 @@ def _within(message: Message) -> Iterator[Message]:
     for field, value in message.ListFields():
         if field.message_type is not None:
             values = [value] if isinstance(value, Message) else value.values() if isinstance(value, Mapping) else value
-            yield from (one for one in values if isinstance(one, Message))
+            yield from (item for item in values if isinstance(item, Message))

@@ -25,13 +25,13 @@ def owners_of(sources: Iterable[Source]) -> dict[str, dict[str, str]]:
 
     Invalid texts have no references.
     """
-    found: dict[str, dict[str, str]] = {}
+    references: dict[str, dict[str, str]] = {}
     of_type: dict[str, list[Source]] = {}
     for source in sources:
         of_type.setdefault(source[2], []).append(source)
     for schema_type, group in of_type.items():
-        found |= {"AVRO": _avro, "PROTOBUF": _protobuf, "JSON": _json}[schema_type](group)
-    return found
+        references |= {"AVRO": _avro, "PROTOBUF": _protobuf, "JSON": _json}[schema_type](group)
+    return references
 
 
 def _protobuf(sources: Iterable[Source]) -> dict[str, dict[str, str]]:
@@ -61,12 +61,12 @@ def _json(sources: Iterable[Source]) -> dict[str, dict[str, str]]:
         full = urljoin(value["$id"], name) if _has_id(value) else name
         return owners.get(name) or owners.get(full) or owners.get(urljoin(path, name))
 
-    found = {}
+    references = {}
     for subject, (path, value) in values.items():
         names = {urldefrag(reference).url for reference in _json_references(value)} - {""}
-        others = _known({name: owner(name, path, value) for name in names})
-        found[subject] = {name: other for name, other in others.items() if other != subject}
-    return found
+        resolved = _known({name: owner(name, path, value) for name in names})
+        references[subject] = {name: used_subject for name, used_subject in resolved.items() if used_subject != subject}
+    return references
 
 
 def _has_id(value: Any) -> bool:
@@ -79,19 +79,22 @@ def _json_references(value: Any) -> Iterator[str]:
             yield value["$ref"]
         value = list(value.values())
     if isinstance(value, list):
-        for held in value:
-            yield from _json_references(held)
+        for item in value:
+            yield from _json_references(item)
 
 
 def _avro(sources: Iterable[Source]) -> dict[str, dict[str, str]]:
     """Resolve the type names that Avro schemas use but do not define to the subjects that define them."""
     names = {subject: _AvroNames(_loaded(without_comments(text))) for subject, _, _, text in sources}
-    owners = {name: subject for subject, one in names.items() for name in one.defined}
-    found = {}
-    for subject, one in names.items():
-        meant = (next((name for name in possible if name in one.defined or name in owners), "") for possible in one.used)
-        found[subject] = {name: owners[name] for name in sorted(set(meant) - one.defined - {""})}
-    return found
+    owners = {name: subject for subject, schema_names in names.items() for name in schema_names.defined}
+    references = {}
+    for subject, schema_names in names.items():
+        meant = (
+            next((name for name in possible if name in schema_names.defined or name in owners), "")
+            for possible in schema_names.used
+        )
+        references[subject] = {name: owners[name] for name in sorted(set(meant) - schema_names.defined - {""})}
+    return references
 
 
 class _AvroNames:
@@ -112,7 +115,8 @@ class _AvroNames:
             for branch in value:
                 self._walk(branch, namespace)
         elif isinstance(value, dict) and value.get("type") in tuple(NAMED):
-            name, space = str(value.get("name")), value.get("namespace", namespace)
+            name = str(value.get("name"))
+            space = value.get("namespace", namespace)
             full = name if "." in name or not space else f"{space}.{name}"
             self.defined.add(full)
             for field in value.get("fields") or ():

@@ -177,8 +177,8 @@ class Registry:
     def level(self, subject: str = "") -> str:
         """Return the compatibility level that applies to a subject, or the global one if no subject is given."""
         # Some registries do not know this parameter.
-        found = self.find("config", subject, defaultToGlobal=True) if subject else None
-        return str((found or self.get("config"))["compatibilityLevel"]).upper()
+        config = self.find("config", subject, defaultToGlobal=True) if subject else None
+        return str((config or self.get("config"))["compatibilityLevel"]).upper()
 
 
 def each(items: Iterable[Item], call: Callable[[Item], Result]) -> list[Result]:
@@ -192,8 +192,8 @@ def each(items: Iterable[Item], call: Callable[[Item], Result]) -> list[Result]:
 
 def reasons_in(messages: Iterable[str]) -> list[str]:
     """Extract the reasons from the messages of a compatibility check, without the schema and settings that registries add."""
-    found = [DESCRIPTION.search(message) or message for message in messages if not message.startswith(ADDED)]
-    return [one if isinstance(one, str) else one[1] for one in found]
+    reasons = [DESCRIPTION.search(message) or message for message in messages if not message.startswith(ADDED)]
+    return [reason if isinstance(reason, str) else reason[1] for reason in reasons]
 
 
 def _redirects() -> "urllib.request.BaseHandler":
@@ -202,7 +202,8 @@ def _redirects() -> "urllib.request.BaseHandler":
 
     class Redirects(urllib.request.HTTPRedirectHandler):
         def redirect_request(self, req: urllib.request.Request, *others: Any, **named: Any) -> urllib.request.Request | None:
-            new, login = super().redirect_request(req, *others, **named), req.get_header("Authorization")
+            new = super().redirect_request(req, *others, **named)
+            login = req.get_header("Authorization")
             if new is not None and login and urlsplit(new.full_url)[:2] == urlsplit(req.full_url)[:2]:
                 new.add_unredirected_header("Authorization", login)
             return new
@@ -227,11 +228,13 @@ def _refusal(error: "urllib.error.HTTPError", url: str) -> AdminError:
     """Convert an HTTP error to a Refusal with the registry's message, or to Unreachable if the server is not a registry."""
     try:
         body = json.loads(error.read(ANSWER_BYTES_MAX))
-        code, message = int(body["error_code"]), str(body["message"])
+        code = int(body["error_code"])
+        message = str(body["message"])
     except (ValueError, KeyError, TypeError, OSError):
         if error.code != UNAUTHORIZED:
             return Unreachable(f"{url} is no schema registry: it answers {error.code} {error.reason}", status=error.code)
-        code, message = UNAUTHORIZED, str(error.reason)
+        code = UNAUTHORIZED
+        message = str(error.reason)
     if error.code == UNAUTHORIZED:
         message = f"{url} refuses this client: {message.rstrip('.')}; see --command-config, or QUORUMLOG_REGISTRY_LOGIN"
     return Refusal(code, message, status=error.code)

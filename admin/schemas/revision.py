@@ -44,12 +44,12 @@ def _schemas(directory: Path, start: bytes, tree: Sequence[str], folder: str, se
         if is_schema(path):
             yield path, head.split()[2] if head.startswith(FILE) else start + os.fsencode(path)
         elif head.startswith(LINK) and is_searched(name) and _leaves(directory, path, head.split()[2]):
-            found = _git(
+            object_info = _git(
                 directory, "cat-file", "--batch-check", "--follow-symlinks", text=start + os.fsencode(path) + b"\n"
             ).split()
-            if found[1] == b"tree" and found[0] not in seen:
-                seen.add(found[0])
-                yield from _schemas(directory, start, ["--full-tree", found[0].decode()], f"{path}/", seen)
+            if object_info[1] == b"tree" and object_info[0] not in seen:
+                seen.add(object_info[0])
+                yield from _schemas(directory, start, ["--full-tree", object_info[0].decode()], f"{path}/", seen)
 
 
 def _leaves(directory: Path, link: str, name: bytes) -> bool:

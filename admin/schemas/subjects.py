@@ -16,18 +16,18 @@ MARKED = re.compile(f'"{MARK}([-+.0-9eE]+)"')
 
 def versions_of(registry: Registry, subject: str, *, with_deleted: bool = False) -> list[int]:
     """Return the version numbers of a subject. Raises NotFound, with a suggested name, if it has none."""
-    found = registry.versions(subject, with_deleted=with_deleted)
-    if not found:
+    versions = registry.versions(subject, with_deleted=with_deleted)
+    if not versions:
         raise NotFound(unknown("subject", subject, registry.subjects(with_deleted=with_deleted)))
-    return found
+    return versions
 
 
 def referring(registry: Registry, subject: str, versions: Iterable[int]) -> list[tuple[str, int]]:
     """Return the subject and the version of each schema that refers to one of these versions."""
     of_version = each(versions, lambda number: registry.get("subjects", subject, "versions", number, "referencedby"))
-    ids = sorted({schema_id for found in of_version for schema_id in found})
-    places = each(ids, lambda one: registry.get("schemas", "ids", one, "versions"))
-    return [(place["subject"], place["version"]) for found in places for place in found]
+    ids = sorted({schema_id for referring_ids in of_version for schema_id in referring_ids})
+    version_lists = each(ids, lambda schema_id: registry.get("schemas", "ids", schema_id, "versions"))
+    return [(entry["subject"], entry["version"]) for entries in version_lists for entry in entries]
 
 
 def register_version(registry: Registry, subject: str, body: Mapping[str, Any], *, normalize: bool = False) -> tuple[int, int]:
