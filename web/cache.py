@@ -45,7 +45,8 @@ class Cache:
         try:
             age_s = None if entry.read_s is None else time.monotonic() - entry.read_s
             if age_s is None or age_s > (max_age_s(entry.value) if callable(max_age_s) else max_age_s):
-                entry.value, entry.read_s = read(), time.monotonic()
+                entry.value = read()
+                entry.read_s = time.monotonic()
             value: Value = entry.value
             return value
         finally:

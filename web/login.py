@@ -19,7 +19,8 @@ class Login:
     """An admin client with the credentials of one user, or shared by everybody if the cluster has no logins. Thread-safe."""
 
     def __init__(self, servers: Servers, open_admin: Callable[[Servers], Admin]) -> None:
-        self.admin, self._open_admin = open_admin(servers), open_admin
+        self.admin = open_admin(servers)
+        self._open_admin = open_admin
         self.used_s = time.monotonic()
         self.is_ended = False
         self._verified = Cache()
@@ -73,7 +74,8 @@ class LoginLimit:
     """A limit on concurrent login attempts, which anybody can start. A further attempt waits up to `wait_s`."""
 
     def __init__(self, wait_s: float) -> None:
-        self._wait_s, self._free = wait_s, threading.Semaphore(LOGINS_AT_ONCE_MAX)
+        self._wait_s = wait_s
+        self._free = threading.Semaphore(LOGINS_AT_ONCE_MAX)
 
     @contextlib.contextmanager
     def admitted(self) -> Iterator[None]:

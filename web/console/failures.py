@@ -75,8 +75,8 @@ def rejection(error: Exception) -> Rejected:
             status = _status(error)
             return Rejected(status, KINDS.get(status, "refused"), str(error), error.details)
         case RequestValidationError():
-            found = error.errors()[:FIELDS_SHOWN]
-            fields = [f"{'.'.join(map(str, one['loc'][1:] or one['loc']))}: {one['msg']}" for one in found]
+            problems = error.errors()[:FIELDS_SHOWN]
+            fields = [f"{'.'.join(map(str, problem['loc'][1:] or problem['loc']))}: {problem['msg']}" for problem in problems]
             return Rejected(400, "invalid", "; ".join(fields))
         case HTTPException():
             return Rejected(error.status_code, KINDS.get(error.status_code, "invalid"), str(error.detail))

@@ -118,12 +118,14 @@ class History:
                 self._woken.clear()
                 is_first = self._last is None
                 self._add(self._measure())
-                self._time_groups()
+                self._sample_lag_seconds()
                 things = len(self._last.ends) + len(self._last.lags) if self._last else 0
                 pause_s = max(PAUSE_S if idle_s < WATCHED_S else UNWATCHED_PAUSE_S, things / THINGS_PER_S)
                 self._woken.wait(1.0 if is_first and self._last else pause_s)  # a rate needs two snapshots
         finally:
-            self._last, self._rates, self._is_running = None, {}, False
+            self._last = None
+            self._rates = {}
+            self._is_running = False
 
     def _measure(self) -> dict[Hashable, float]:
         """Take a snapshot, and return its rates and lags by key.
@@ -134,28 +136,30 @@ class History:
         try:
             after = self._last = take_snapshot(self._admin)
         except AdminError:
-            self._last, self._rates = None, {}
+            self._last = None
+            self._rates = {}
             return {}
         rates: dict[str, dict[int, float]] = {}
         values: dict[Hashable, float] = {("group", group): lag for group, lag in after.lags.items()}
-        for place, end in after.ends.items():
-            if before is not None and place in before.ends:
-                rate = max(0, end - before.ends[place]) / (after.time_s - before.time_s)
-                rates.setdefault(place.topic, {})[place.partition] = rate
-                for key in (("topic", place.topic), ("node", after.leaders[place])):
+        for tp, end in after.ends.items():
+            if before is not None and tp in before.ends:
+                rate = max(0, end - before.ends[tp]) / (after.time_s - before.time_s)
+                rates.setdefault(tp.topic, {})[tp.partition] = rate
+                for key in (("topic", tp.topic), ("node", after.leaders[tp])):
                     values[key] = values.get(key, 0) + rate
         self._rates = rates
         return values
 
     def _add(self, values: Mapping[Hashable, float]) -> None:
-        now_ms, indexes = _now_ms(), {key: index for index, key in enumerate(values)}
+        now_ms = _now_ms()
+        indexes = {key: index for index, key in enumerate(values)}
         with self._lock:
-            known = self._samples[-1].indexes if self._samples else {}
-            self._samples.append(_Sample(now_ms, known if known == indexes else indexes, array("d", values.values())))
+            previous = self._samples[-1].indexes if self._samples else {}
+            self._samples.append(_Sample(now_ms, previous if previous == indexes else indexes, array("d", values.values())))
             while self._samples[0].time_ms < now_ms - KEPT_S * 1000:
                 self._samples.popleft()
 
-    def _time_groups(self) -> None:
+    def _sample_lag_seconds(self) -> None:
         """Sample the lag in seconds of the requested groups, if that is due."""
         if not self._timed or time.monotonic() - self._timed_s < TIMED_PAUSE_S:
             return
@@ -171,11 +175,11 @@ class History:
 
     def _waiting_s(self, group: str) -> float | None:
         try:
-            found, logs, _ = describe_with_logs(self._admin, group)
-            written_ms = first_unread(self._admin.servers, unread_offsets(found.partitions, logs))
+            description, logs, _ = describe_with_logs(self._admin, group)
+            written_ms = first_unread(self._admin.servers, unread_offsets(description.partitions, logs))
         except AdminError:
             return None
-        return waiting_s(found.partitions, written_ms, time.time())
+        return waiting_s(description.partitions, written_ms, time.time())
 
 
 def _now_ms() -> int:

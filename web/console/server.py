@@ -50,7 +50,7 @@ class _Application(FastAPI):
         FastAPI would describe one JSON value.
         """
         description = super().openapi()
-        for operation in (one for methods in description["paths"].values() for one in methods.values()):
+        for operation in (method for methods in description["paths"].values() for method in methods.values()):
             if (response := operation["responses"].get("200", {})).get("description") == LINES:
                 response["content"] = {LINES_TYPE: next(iter(response["content"].values()))}
         return description
@@ -70,7 +70,8 @@ def application(settings: Settings, viewers: Viewers) -> FastAPI:
         exception_handlers=dict.fromkeys(HANDLED, response_to),
         generate_unique_id_function=lambda route: f"{route.tags[0]}_{route.name}".lower().replace(" ", "_"),
     )
-    app.state.settings, app.state.viewers = settings, viewers
+    app.state.settings = settings
+    app.state.viewers = viewers
     app.add_middleware(forgetting_after_changes)
     for router in ROUTERS:
         app.include_router(router, prefix="/api")

@@ -130,8 +130,8 @@ class Viewers:
         with self._lock:
             expired = [
                 token
-                for token, one in self._sessions.items()
-                if one.is_ended or now_s - one.used_s > IDLE_S or now_s - one.began_s > LIFETIME_S
+                for token, viewer in self._sessions.items()
+                if viewer.is_ended or now_s - viewer.used_s > IDLE_S or now_s - viewer.began_s > LIFETIME_S
             ]
         for token in expired:
             self.log_out(token)

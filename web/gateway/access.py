@@ -27,9 +27,9 @@ def checked_url(given: str) -> str:
     return given.rstrip("/")
 
 
-def _is_url(given: str, pattern: str) -> bool:
+def _is_url(text: str, pattern: str) -> bool:
     try:
-        return bool(re.fullmatch(pattern, given)) and urlsplit(given).port != 0
+        return bool(re.fullmatch(pattern, text)) and urlsplit(text).port != 0
     except ValueError:
         return False
 

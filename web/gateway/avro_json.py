@@ -40,20 +40,22 @@ class AvroJson:
     """
 
     def __init__(self, text: str, used: Mapping[str, str]) -> None:
-        self._parsed = ParsedAvro(_without_logical_types(text), {name: _without_logical_types(one) for name, one in used.items()})
+        self._parsed = ParsedAvro(
+            _without_logical_types(text), {name: _without_logical_types(schema_text) for name, schema_text in used.items()}
+        )
         self._type = self._parsed.schema["fields"][0]["type"]
         self._steps = 1_000 + len(text) + sum(map(len, used.values()))  # for default values
 
     def encode(self, text: bytes) -> bytes:
         try:
             effort = Effort(self._steps + STEPS_PER_BYTE * len(text))
-            value = self._native(json.loads(text, parse_float=Decimal), self._type, effort)
+            value = self._to_native(json.loads(text, parse_float=Decimal), self._type, effort)
         except TooMuchWork:
             raise ValueError("too many branches of unions would have to be tried; name them") from None
         if self._parsed.is_bytes:
             return bytes(value)
-        fastavro.schemaless_writer(made := io.BytesIO(), self._parsed.schema, {"value": value})
-        return made.getvalue()
+        fastavro.schemaless_writer(buffer := io.BytesIO(), self._parsed.schema, {"value": value})
+        return buffer.getvalue()
 
     def decode(self, data: bytes) -> Any:
         source = io.BytesIO(self._parsed.readable(data))
@@ -62,29 +64,30 @@ class AvroJson:
             raise ValueError("it is longer than its schema says")
         return value
 
-    def _defined(self, schema: Any) -> dict[str, Any]:
+    def _definition(self, schema: Any) -> dict[str, Any]:
         """Return the definition of a schema that may be given only by its name."""
-        found: dict[str, Any] = self._parsed.names.get(schema, {"type": schema}) if isinstance(schema, str) else schema
-        return found
+        definition: dict[str, Any] = self._parsed.names.get(schema, {"type": schema}) if isinstance(schema, str) else schema
+        return definition
 
     def _name(self, branch: Any) -> str:
         """Return the name by which the JSON encoding selects this branch of a union."""
-        defined = self._defined(branch)
+        defined = self._definition(branch)
         return str(defined["name"] if defined["type"] in ("record", "error", "enum", "fixed") else defined["type"])
 
-    def _native(self, value: Any, schema: Any, effort: Effort) -> Any:
+    def _to_native(self, value: Any, schema: Any, effort: Effort) -> Any:
         """Check a JSON value against the schema, and convert it to the value that fastavro writes."""
         effort.spend(1)
         if isinstance(schema, list):
             return self._branch(value, schema, effort)
-        schema = self._defined(schema)
+        schema = self._definition(schema)
         match schema["type"], value:
             case ("null", None) | ("boolean", bool()) | ("string", str()):
                 return value
             case _, bool():
                 pass
             case "int" | "long", int() | Decimal():
-                if -(limit := 1 << BITS[schema["type"]]) <= value < limit and value == int(value):
+                limit = 1 << BITS[schema["type"]]
+                if -limit <= value < limit and value == int(value):
                     return int(value)
             case "float" | "double", int() | float() | Decimal():
                 if abs(number := float(value)) <= LARGEST[schema["type"]]:
@@ -98,35 +101,36 @@ class AvroJson:
             case "bytes" | "fixed", int() | Decimal() if "precision" in schema:
                 return _decimal(Decimal(value), schema)
             case "array", list():
-                return [self._native(one, schema["items"], effort) for one in value]
+                return [self._to_native(item, schema["items"], effort) for item in value]
             case "map", dict():
-                return {name: self._native(one, schema["values"], effort) for name, one in value.items()}
+                return {name: self._to_native(item, schema["values"], effort) for name, item in value.items()}
             case "record" | "error", dict():
                 return self._record(value, schema, effort)
-        raise ValueError(f"{_shown(value)} is no {self._name(schema)}")
+        raise ValueError(f"{_describe(value)} is no {self._name(schema)}")
 
     def _record(self, value: dict[str, Any], schema: dict[str, Any], effort: Effort) -> dict[str, Any]:
         if unknown := value.keys() - {field["name"] for field in schema["fields"]}:
             raise ValueError(f"{schema['name']} has no field {min(unknown)!r}")
-        made = {}
+        record = {}
         for field in schema["fields"]:
-            if (name := field["name"]) not in value and "default" not in field:
+            name = field["name"]
+            if name not in value and "default" not in field:
                 raise ValueError(f"the field {name!r} is missing")
             try:
-                made[name] = self._native(value[name] if name in value else field["default"], field["type"], effort)
+                record[name] = self._to_native(value[name] if name in value else field["default"], field["type"], effort)
             except ValueError as error:
                 raise ValueError(f"{name}: {error}") from None
-        return made
+        return record
 
     def _branch(self, value: Any, branches: list[Any], effort: Effort) -> tuple[str, Any]:
         """Choose the branch of a union for a JSON value. Return the branch's name and the converted value."""
-        named = {self._name(one): one for one in branches}
+        named = {self._name(branch): branch for branch in branches}
         if isinstance(value, dict) and len(value) == 1 and (name := next(iter(value))) in named:
-            return name, self._native(value[name], named[name], effort)
-        problem = f"{_shown(value)} is none of {', '.join(named)}"
-        for name in sorted(named, key=lambda one: ROUNDING.get(one, 0)):
+            return name, self._to_native(value[name], named[name], effort)
+        problem = f"{_describe(value)} is none of {', '.join(named)}"
+        for name in sorted(named, key=lambda branch_name: ROUNDING.get(branch_name, 0)):
             try:
-                return name, self._native(value, named[name], effort)
+                return name, self._to_native(value, named[name], effort)
             except ValueError as error:
                 problem = str(error) if name != "null" and len(named.keys() - {"null"}) == 1 else problem
         raise ValueError(problem)
@@ -139,7 +143,7 @@ class AvroJson:
         if isinstance(schema, list):
             value = self._read(source, branch := _read_choice(source, schema))
             return None if value is None else {self._name(branch): value}
-        match (schema := self._defined(schema))["type"]:
+        match (schema := self._definition(schema))["type"]:
             case "record" | "error":
                 return {field["name"]: self._read(source, field["type"]) for field in schema["fields"]}
             case "array":
@@ -211,10 +215,10 @@ def _shortest_float(data: bytes) -> float:
 
 
 def _without_logical_types(text: str) -> str:
-    def plain(found: dict[str, Any]) -> dict[str, Any]:
-        if isinstance(found.get("type"), str) and found.pop("logicalType", None) != "decimal":
-            found.pop("precision", None)  # a remaining precision identifies a decimal
-        return found
+    def plain(definition: dict[str, Any]) -> dict[str, Any]:
+        if isinstance(definition.get("type"), str) and definition.pop("logicalType", None) != "decimal":
+            definition.pop("precision", None)  # a remaining precision identifies a decimal
+        return definition
 
     return json.dumps(json.loads(text, object_hook=plain))
 
@@ -222,26 +226,29 @@ def _without_logical_types(text: str) -> str:
 def _bytes(text: str, schema: dict[str, Any]) -> bytes:
     """Convert a Latin-1 string to a `bytes` or `fixed` value, and check its size and precision."""
     if "precision" in schema and AMOUNT.fullmatch(text):
-        raise ValueError(f"{_shown(text)} would be taken as the bytes of a decimal; write a number without quotation marks")
-    made = text.encode("latin-1")
-    if len(made) != schema.get("size", len(made)):
-        raise ValueError(f"{_shown(text)} has {len(made)} bytes, not {schema['size']}")
-    if "precision" in schema and abs(int.from_bytes(made, signed=True)) >= 10 ** min(schema["precision"], 3 * len(made) + 1):
-        raise ValueError(f"the bytes {_shown(text)} are a decimal with too many digits; write a number without quotation marks")
-    return made
+        raise ValueError(f"{_describe(text)} would be taken as the bytes of a decimal; write a number without quotation marks")
+    data = text.encode("latin-1")
+    if len(data) != schema.get("size", len(data)):
+        raise ValueError(f"{_describe(text)} has {len(data)} bytes, not {schema['size']}")
+    if "precision" in schema and abs(int.from_bytes(data, signed=True)) >= 10 ** min(schema["precision"], 3 * len(data) + 1):
+        raise ValueError(
+            f"the bytes {_describe(text)} are a decimal with too many digits; write a number without quotation marks"
+        )
+    return data
 
 
 def _decimal(number: Decimal, schema: dict[str, Any]) -> bytes:
     """Encode a number as the bytes of an Avro decimal. Raises ValueError if it would be rounded or is too large."""
-    precision, scale = schema["precision"], schema.get("scale", 0)
+    precision = schema["precision"]
+    scale = schema.get("scale", 0)
     if max(abs(number.adjusted()), scale) < EXPONENT_MAX:
         unscaled = Fraction(number) * 10**scale
         if unscaled.denominator == 1 and len(str(abs(unscaled))) <= precision:
             return int(unscaled).to_bytes(schema.get("size", int(unscaled).bit_length() // 8 + 1), signed=True)
-    raise ValueError(f"{_shown(number)} is no decimal with {precision} digits, {scale} of them after the point")
+    raise ValueError(f"{_describe(number)} is no decimal with {precision} digits, {scale} of them after the point")
 
 
-def _shown(value: Any) -> str:
+def _describe(value: Any) -> str:
     """Return a short description of a JSON value for an error message."""
     if isinstance(value, dict | list):
         return "an object" if isinstance(value, dict) else "an array"

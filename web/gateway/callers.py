@@ -138,9 +138,9 @@ class Callers:
     @contextlib.asynccontextmanager
     async def calling(self, authorization: str) -> AsyncIterator[Call]:
         """Authenticate an Authorization header, and provide its `Call` for one request. Raises HttpError and AdminError."""
-        given = read_authorization(authorization) if self._settings.needs_login else None
-        token = given if isinstance(given, Token) else None
-        login = Credentials(await self._user_of(given)) if isinstance(given, Token) else given
+        presented = read_authorization(authorization) if self._settings.needs_login else None
+        token = presented if isinstance(presented, Token) else None
+        login = Credentials(await self._user_of(presented)) if isinstance(presented, Token) else presented
         caller = self._take(login) or await self._admitted(login, token)
         try:
             if token is not None and isinstance(tokens := caller.admin.servers.security.tokens, GivenTokens):
@@ -183,8 +183,10 @@ class Callers:
 
         They include the nodes that other callers know, so a new token works even if the configured nodes are down.
         """
-        known = [self._settings.servers, *(one.servers for one in self._callers.copy().values())]
-        servers = known[0].at(dict.fromkeys(address for one in known for address in one.addresses.split(",")))
+        known_servers = [self._settings.servers, *(caller.servers for caller in self._callers.copy().values())]
+        servers = known_servers[0].at(
+            dict.fromkeys(address for settings in known_servers for address in settings.addresses.split(","))
+        )
         security = replace(servers.security, mechanism=OAUTHBEARER, user=user, password="", tokens=GivenTokens(token))
         return replace(servers, security=security, registry_login="")
 
@@ -212,19 +214,21 @@ class Callers:
     def _admit(self, login: Credentials | None, token: Token | None) -> Caller:
         """Create and verify the caller of a new login, and count one request for it. A refused login takes no slot."""
         with self._logins.admitted():
-            if (known := self._take(login)) is not None:
-                return known
+            if (existing := self._take(login)) is not None:
+                return existing
             new = Caller(self._servers_of(login, token), self._instances, self._reads)
             new.verify()
-            for other in [one for key, one in self._callers.copy().items() if key and key.password and key.user == new.user]:
+            for same_user in [
+                caller for key, caller in self._callers.copy().items() if key and key.password and key.user == new.user
+            ]:
                 with contextlib.suppress(HttpError, AdminError):
-                    other.verify_credentials(0)  # if its password has changed, its instances must leave their groups
+                    same_user.verify_credentials(0)  # if its password has changed, its instances must leave their groups
             return self._take(login, new) or new
 
     def _make_room(self) -> None:
         """Evict the least recently used idle caller if the limit is reached. Raises Rejected if all callers are busy."""
         if len(self._callers) >= CALLERS_MAX:
-            unused = [login for login, one in self._callers.items() if one.is_unused]
+            unused = [login for login, caller in self._callers.items() if caller.is_unused]
             if not unused:
                 raise Rejected(429, f"{CALLERS_MAX} users have requests or consumer instances; try again later")
             self._ended.append(self._callers.pop(min(unused, key=lambda login: self._callers[login].used_s)))
@@ -232,18 +236,18 @@ class Callers:
     def close_ended(self) -> None:
         """Close the callers that are idle, were evicted, or whose password is no longer valid, once they have no requests."""
         with self._lock:
-            for login, one in list(self._callers.items()):
-                if one.is_ended or (one.is_unused and time.monotonic() - one.used_s > IDLE_S):
+            for login, caller in list(self._callers.items()):
+                if caller.is_ended or (caller.is_unused and time.monotonic() - caller.used_s > IDLE_S):
                     self._ended.append(self._callers.pop(login))
-            closing = [one for one in self._ended if not one.requests]
-            self._ended = [one for one in self._ended if one.requests]
-        for one in closing:
-            one.close()
+            closing = [ended for ended in self._ended if not ended.requests]
+            self._ended = [ended for ended in self._ended if ended.requests]
+        for caller in closing:
+            caller.close()
 
     def end_all(self) -> None:
         """Mark all callers as ended. Polls and streams notice it within a second."""
-        for one in self._callers.copy().values():
-            one.is_ended = True
+        for caller in self._callers.copy().values():
+            caller.is_ended = True
 
 
 def _admin(servers: Servers) -> Admin:

@@ -39,7 +39,7 @@ def read_authorization(header: str) -> Credentials | Token:
 
 def _token(text: str) -> Token:
     """Read the expiry of a JWT, without verifying its signature. Raises Rejected if it is malformed or expired."""
-    claims = found[1] if (found := JWT.fullmatch(text)) else ""
+    claims = match[1] if (match := JWT.fullmatch(text)) else ""
     try:
         expires_at = float(json.loads(base64.urlsafe_b64decode(claims + "=="))["exp"])
     except (ValueError, KeyError, TypeError, OverflowError, RecursionError):

@@ -26,7 +26,8 @@ def read_event(media_type: str, headers: Headers, body: bytes) -> tuple[bytes | 
     Returns (None, []) if the request is not a CloudEvent.
     """
     if media_type == STRUCTURED:
-        attributes, kept = _structured(body), {}
+        attributes = _structured(body)
+        kept = {}
     elif media_type.startswith("application/cloudevents"):
         raise Rejected(415, f"{media_type} is not supported: send one event in each request, as {STRUCTURED} or in binary mode")
     elif not (attributes := (kept := _binary(headers))):
@@ -34,7 +35,8 @@ def read_event(media_type: str, headers: Headers, body: bytes) -> tuple[bytes | 
     _check(attributes)
     key = attributes.get("partitionkey")
     named = {f"ce_{name}": value for name, value in kept.items()}
-    if (content_type := named.pop("ce_datacontenttype", None)) and not media_type:  # both bindings have it only as content-type
+    content_type = named.pop("ce_datacontenttype", None)
+    if content_type and not media_type:  # both bindings have it only as content-type
         named["content-type"] = content_type
     return None if key is None else str(key).encode(), [(name, value.encode()) for name, value in named.items()]
 
@@ -47,7 +49,9 @@ def _structured(body: bytes) -> dict[str, Any]:
         members = msgspec.json.decode(masked(body), type=dict[str, msgspec.Raw])
         if len(members) > ATTRIBUTES_MAX:
             raise Rejected(400, f"the CloudEvent has {len(members)} attributes; allowed are {ATTRIBUTES_MAX}")
-        attributes = {name: msgspec.json.decode(one) for name, one in members.items() if name not in ("data", "data_base64")}
+        attributes = {
+            name: msgspec.json.decode(member) for name, member in members.items() if name not in ("data", "data_base64")
+        }
     except (ValueError, msgspec.DecodeError) as error:
         raise Rejected(400, f"the CloudEvent is no object of JSON: {error}") from None
     return {name: value for name, value in attributes.items() if value is not None}
@@ -55,16 +59,16 @@ def _structured(body: bytes) -> dict[str, Any]:
 
 def _binary(headers: Headers) -> dict[str, Any]:
     """Return the attributes of a CloudEvent in binary mode, from the `ce-*` headers."""
-    found = {}
+    attributes = {}
     for name, value in headers.items():
         if name.startswith("ce-"):
-            if name[3:] in found:
+            if name[3:] in attributes:
                 raise Rejected(400, f"the header {name} occurs twice")
             try:
-                found[name[3:]] = unquote(unquoted(value.encode("latin-1").decode()), errors="strict")
+                attributes[name[3:]] = unquote(unquoted(value.encode("latin-1").decode()), errors="strict")
             except UnicodeError:
                 raise Rejected(400, f"the header {name} is not UTF-8") from None
-    return found
+    return attributes
 
 
 def unquoted(value: str) -> str:

@@ -71,7 +71,9 @@ def shown(
 
 
 def _converted(message: Message, form: Format, schemas: Schemas, *, text_keys: bool = False) -> Record:
-    topic, partition, offset = message.topic() or "", message.partition() or 0, message.offset() or 0
+    topic = message.topic() or ""
+    partition = message.partition() or 0
+    offset = message.offset() or 0
     headers = headers_or_mark(message) or ()
 
     def part(name: Part, content: bytes | None) -> Any:
@@ -88,13 +90,14 @@ def _converted(message: Message, form: Format, schemas: Schemas, *, text_keys: b
             # Many topics have schemas only for values, and a binary key can begin like any id.
             if name == KEY and form != "json" and (isinstance(error, UnknownSchema) or not schema_header(headers, KEY)):
                 return content
-            place = f"{topic}, partition {partition}, offset {offset}"
+            location = f"{topic}, partition {partition}, offset {offset}"
             reason = f"it {error}" if isinstance(error, PayloadError) else error
-            problem = f"{name} deserialization error for format {form} at {place}: {reason}"
+            problem = f"{name} deserialization error for format {form} at {location}: {reason}"
             raise Rejected(Code.NOT_CONVERTED, problem) from error
 
-    key, value = part(KEY, message.key()), part(VALUE, message.value())
-    return Record(topic, key, value, partition, offset, message.timestamp()[1], [Header(*one) for one in headers])
+    key = part(KEY, message.key())
+    value = part(VALUE, message.value())
+    return Record(topic, key, value, partition, offset, message.timestamp()[1], [Header(*header) for header in headers])
 
 
 def size_of(message: Message) -> int:
@@ -123,7 +126,7 @@ def masked(text: bytes | bytearray) -> bytes:
     """
     text.decode()
     if SURROGATE.search(text):
-        text = ESCAPE.sub(lambda found: MASK + found["unpaired"] if found["unpaired"] else found[0], text)
+        text = ESCAPE.sub(lambda match: MASK + match["unpaired"] if match["unpaired"] else match[0], text)
     try:
         return msgspec.json.format(text, indent=-1)
     except (msgspec.DecodeError, RecursionError) as error:

@@ -36,7 +36,8 @@ class GatewayGuard(Guard):
 
     def __init__(self, app: ASGIApp, host_names: Iterable[str], callers: Callers, origins: Iterable[str] = ()) -> None:
         super().__init__(app, host_names, response_to)
-        self._callers, self._origins = callers, frozenset(origins)
+        self._callers = callers
+        self._origins = frozenset(origins)
         self._held = Counter[str | None]()  # bytes of bodies, by user
 
     def _allows_other_site(self, request: Request) -> bool:
@@ -64,20 +65,21 @@ class GatewayGuard(Guard):
             await self._serve_with_body(request, send)
 
     async def _serve_with_body(self, request: Request, send: Send) -> None:
-        body, user = bytearray(), request.state.call.caller.user
+        body = bytearray()
+        user = request.state.call.caller.user
         try:
             async for chunk in request.stream():
                 body += chunk
                 if chunk:
                     self._held[user] += len(chunk)
                     _check_size(request, len(body))
-                    self._check_held(user)
+                    self._check_body_bytes(user)
             request.state.body = body
             await self._app(request.scope, request.receive, send)
         finally:
             self._held -= Counter({user: len(body)})
 
-    def _check_held(self, user: str | None) -> None:
+    def _check_body_bytes(self, user: str | None) -> None:
         """Raise Rejected if the bodies in memory exceed the limit of this user or of the gateway."""
         if user is not None and self._held[user] > BODIES_OF_USER_BYTES_MAX:
             raise Rejected(429, f"the requests of user {user!r} in progress have more than {BODIES_OF_USER_BYTES_MAX} bytes")

@@ -56,7 +56,8 @@ class Originals:
 
     def __init__(self, admin: Admin) -> None:
         self._admin = admin
-        self._readable, self._scope = Cache(TOPICS_MAX), Cache()
+        self._readable = Cache(TOPICS_MAX)
+        self._scope = Cache()
         self._remembered: dict[tuple[object, bytes], Original] = {}  # by topic id and event id
 
     async def scope(self) -> bytes | None:
@@ -93,11 +94,13 @@ class Originals:
         Raises Rejected if they differ. Raises AdminError only if the topic has dropped the record, and its original cannot be
         read now.
         """
-        name, place = (target.topic.id, record.event_id), (acknowledged.partition() or 0, acknowledged.offset() or 0)
-        is_repeat, original = _is_repeat(target, record, acknowledged), self._remembered.get(name)
-        if is_repeat is not False and (original is None or original.place != place):
+        name = (target.topic.id, record.event_id)
+        position = (acknowledged.partition() or 0, acknowledged.offset() or 0)
+        is_repeat = _is_repeat(target, record, acknowledged)
+        original = self._remembered.get(name)
+        if is_repeat is not False and (original is None or original.place != position):
             try:
-                original = await to_thread.run_sync(self._read, target.topic.name, place, record.event_id)
+                original = await to_thread.run_sync(self._read, target.topic.name, position, record.event_id)
             except AdminError:
                 if is_repeat:
                     raise
@@ -105,24 +108,24 @@ class Originals:
         original = original or self._remembered.get(name)
         if original is None and is_repeat:  # this record must not be remembered in its place
             return
-        self._remembered[name] = original = original or Original(record.digest, time.time(), place)
+        self._remembered[name] = original = original or Original(record.digest, time.time(), position)
         while len(self._remembered) > REMEMBERED_MAX:
             del self._remembered[next(iter(self._remembered))]
         if original.digest != record.digest:
             raise Rejected(Code.KEY_REUSED, REUSED)
 
-    def _read(self, topic: str, place: tuple[int, int], event_id: bytes) -> Original | None:
+    def _read(self, topic: str, position: tuple[int, int], event_id: bytes) -> Original | None:
         """Read the original record from the log. Return None if it is deleted or delayed, or if the caller may not read it."""
         try:
             may_read = self._readable(topic, TOPIC_AGE_S, lambda: self._may_read(topic))
-            stored = record_at(self._admin, TopicPartition(topic, place[0]), place[1]) if may_read else None
+            stored = record_at(self._admin, TopicPartition(topic, position[0]), position[1]) if may_read else None
         except AdminError as error:
             if error.is_not_permitted or error.code is ErrorCode.offset_out_of_range:
                 return None
             raise
         if stored is None or dict(stored.headers).get(EVENT_ID) != event_id:
             return None
-        return Original(digest_of(stored.key, stored.value), min(stored.timestamp / 1000, time.time()), place)
+        return Original(digest_of(stored.key, stored.value), min(stored.timestamp / 1000, time.time()), position)
 
     def _may_read(self, topic: str) -> bool:
         """Return whether the caller may read the topic. Without this check, refused fetches would fill the audit log."""
@@ -144,4 +147,4 @@ def _is_repeat(target: Target, record: Keyed, acknowledged: Message) -> bool | N
 
 def digest_of(key: bytes | None, value: bytes | None) -> bytes:
     """Return a hash of a record's key and value. Headers are left out, because a retry may have another trace id."""
-    return hashlib.sha256(b"".join(b"-" if one is None else b"%d:%s" % (len(one), one) for one in (key, value))).digest()
+    return hashlib.sha256(b"".join(b"-" if part is None else b"%d:%s" % (len(part), part) for part in (key, value))).digest()

@@ -51,7 +51,8 @@ class Instance:
 
     def __init__(self, admin: Admin, options: InstanceOptions, on_closed: Callable[[], None]) -> None:
         self.options = options
-        self._admin, self._on_closed = admin, on_closed
+        self._admin = admin
+        self._on_closed = on_closed
         self._member = Member(admin.transport.known_servers(), options.settings)
         self._matches: Callable[[str], object] | None = None  # the pattern of the subscription
         self._used_s = self._matched_s = self._renewed_s = time.monotonic()
@@ -138,7 +139,7 @@ class Instance:
                 self._was_refused |= error.is_not_permitted
                 raise
             if self._was_refused and not records:
-                check_topics(self._admin, member.topics or [one.topic for one in member.assigned], Operation.READ)
+                check_topics(self._admin, member.topics or [partition.topic for partition in member.assigned], Operation.READ)
                 if member.topics or len(member.positions()) < len(member.assigned):
                     check_group(self._admin, self.options.settings["group.id"])
                 self._was_refused = False
@@ -172,14 +173,16 @@ class Instance:
 
     def _renew_token(self) -> None:
         """Refresh the OAuth token, which the consumer also needs between requests. The next request reports a failure."""
-        if (tokens := self._admin.servers.security.tokens) is not None and time.monotonic() - self._renewed_s > RETRY_S:
+        tokens = self._admin.servers.security.tokens
+        if tokens is not None and time.monotonic() - self._renewed_s > RETRY_S:
             with contextlib.suppress(TokenError):
                 tokens.token()
             self._renewed_s = time.monotonic()
 
     def _tend(self) -> None:
         """Update the topics of a pattern subscription if that is due, and poll the consumer."""
-        if (matches := self._matches) is not None and time.monotonic() - self._matched_s > PATTERN_AGE_S:
+        matches = self._matches
+        if matches is not None and time.monotonic() - self._matched_s > PATTERN_AGE_S:
             with contextlib.suppress(AdminError):  # the topics stay as they are until the cluster responds
                 topics = self._matching(matches)
                 with self._turn:
@@ -193,7 +196,9 @@ class Instances:
     """The consumer instances of one caller. Other callers do not see them, and can use the same names."""
 
     def __init__(self, admin: Admin, slots: Slots, user: str | None) -> None:
-        self._admin, self._slots, self._user = admin, slots, user
+        self._admin = admin
+        self._slots = slots
+        self._user = user
         self._named: dict[tuple[str, str], Instance] = {}
         self._lock = threading.Lock()
 
@@ -224,7 +229,7 @@ class Instances:
 
     def close(self) -> None:
         instances = list(self._named.copy().values())
-        for one in instances:
-            one.end()
-        for one in instances:
-            one.join()
+        for instance in instances:
+            instance.end()
+        for instance in instances:
+            instance.join()

@@ -48,7 +48,7 @@ class Member:
         self.topics: list[str] = []
         self.assigned: list[TopicPartition] = []
         self.is_starting = False  # from a subscription, assignment or seek until a record, an error or all ends arrive
-        self._unheard = set[TopicPartition]()  # assigned partitions that have not reported their end
+        self._awaiting_end = set[TopicPartition]()  # assigned partitions that have not reported their end
         self._is_revocable = False  # the group has made an assignment
         self.size = 0  # bytes of the buffered records
         self._waiting = deque[Message]()
@@ -67,7 +67,9 @@ class Member:
     def subscribe(self, topics: Iterable[str]) -> None:
         if (wanted := sorted(set(topics))) == self.topics:
             return
-        self.topics, self.is_starting, self._problem = wanted, bool(wanted), None
+        self.topics = wanted
+        self.is_starting = bool(wanted)
+        self._problem = None
         if wanted:
             self._consumer.subscribe(wanted, on_assign=self._on_assign, on_revoke=self._on_revoke, on_lost=self._on_lost)
         else:
@@ -83,15 +85,18 @@ class Member:
 
     def assign(self, places: Iterable[TopicPartition]) -> None:
         self._read(places)
-        self.is_starting, self._problem = bool(self.assigned), None
+        self.is_starting = bool(self.assigned)
+        self._problem = None
 
-    def _read(self, places: Iterable[TopicPartition]) -> None:
+    def _read(self, partitions: Iterable[TopicPartition]) -> None:
         """Assign the consumer to these partitions, and drop the buffer. Partitions that it already had keep their positions."""
         self._drop_waiting()
-        self._unheard = set(places)
-        self.assigned = sorted(self._unheard)
-        self._next = {place: self._next[place] for place in self.assigned if place in self._next}
-        self._consumer.assign([confluent_kafka.TopicPartition(*one, self._next.get(one, OFFSET_STORED)) for one in self.assigned])
+        self._awaiting_end = set(partitions)
+        self.assigned = sorted(self._awaiting_end)
+        self._next = {tp: self._next[tp] for tp in self.assigned if tp in self._next}
+        self._consumer.assign(
+            [confluent_kafka.TopicPartition(*partition, self._next.get(partition, OFFSET_STORED)) for partition in self.assigned]
+        )
 
     def seek(self, offsets: Mapping[TopicPartition, int]) -> None:
         """Continue reading at these offsets.
@@ -108,12 +113,13 @@ class Member:
 
     def _on_assign(self, _consumer: object, partitions: Partitions) -> None:
         self._is_revocable = True
-        self._read(TopicPartition(one.topic, one.partition) for one in partitions if self.topics)
+        self._read(TopicPartition(assigned.topic, assigned.partition) for assigned in partitions if self.topics)
         self.is_starting &= bool(partitions)
 
     def _on_revoke(self, _consumer: object, _partitions: Partitions) -> None:
         self._drop_waiting()
-        self.assigned, self._is_revocable = [], False
+        self.assigned = []
+        self._is_revocable = False
 
     def _on_lost(self, consumer: object, partitions: Partitions) -> None:
         self._on_revoke(consumer, partitions)
@@ -149,40 +155,43 @@ class Member:
         """
         if self.size < RESPONSE_BYTES_MAX:
             self._resume()
-        found = self._consumer.consume(BATCH_MAX, 0) or self._consumer.consume(1, timeout_s)
+        messages = self._consumer.consume(BATCH_MAX, 0) or self._consumer.consume(1, timeout_s)
         self._polled_s = time.monotonic()
         assigned = set(self.assigned)
-        for message in found:
-            error, place = message.error(), partition_of(message)
+        for message in messages:
+            error = message.error()
+            partition = partition_of(message)
             if error is not None and error.code() == KafkaError._PARTITION_EOF:
-                self._reach_end(place, message.offset() or 0)
+                self._reach_end(partition, message.offset() or 0)
             elif error is not None:
                 self.is_starting = False
                 self._problem = self._problem if error.code() in MISSING else self._failure(error)
-            elif place in assigned:
+            elif partition in assigned:
                 self.is_starting = False
-                self._next.setdefault(place, message.offset() or 0)
+                self._next.setdefault(partition, message.offset() or 0)
                 self._waiting.append(message)
                 self.size += size_of(message)
-        self._pass_gaps()
-        return bool(found)
+        self._skip_gaps()
+        return bool(messages)
 
-    def _pass_gaps(self) -> None:
+    def _skip_gaps(self) -> None:
         """Advance the positions to the known log ends once the buffer is empty.
 
         A log can end with offsets that have no record, such as markers and duplicates. A commit includes them.
         """
         if not self._waiting:
-            self._next |= {place: max(end, self._next[place]) for place, end in self._ends.items() if place in self._next}
+            self._next |= {
+                partition: max(end, self._next[partition]) for partition, end in self._ends.items() if partition in self._next
+            }
             self._ends.clear()
 
-    def _reach_end(self, place: TopicPartition, offset: int) -> None:
-        if place in self.assigned:
-            self._ends[place] = offset
-        if place in self._unheard:
-            self._unheard.remove(place)
-            self._next.setdefault(place, offset)  # after a rebalance, `latest` would mean a later offset
-            self.is_starting &= bool(self._unheard)
+    def _reach_end(self, partition: TopicPartition, offset: int) -> None:
+        if partition in self.assigned:
+            self._ends[partition] = offset
+        if partition in self._awaiting_end:
+            self._awaiting_end.remove(partition)
+            self._next.setdefault(partition, offset)  # after a rebalance, `latest` would mean a later offset
+            self.is_starting &= bool(self._awaiting_end)
 
     def _failure(self, error: KafkaError) -> Exception:
         if error.code() == KafkaError._AUTO_OFFSET_RESET:
@@ -195,7 +204,8 @@ class Member:
         A record that cannot be converted stays first in the buffer, and fails the next request.
         """
         if not self._waiting and self._problem is not None:
-            problem, self._problem = self._problem, None
+            problem = self._problem
+            self._problem = None
             raise problem
         records: list[Record] = []
         while self._waiting and ((size := size_of(self._waiting[0])) <= bytes_max or not records):
@@ -205,16 +215,20 @@ class Member:
                 if records:
                     break
                 raise
-            self._next[place := partition_of(self._waiting.popleft())] = record.offset + 1
-            self._uncommitted.add(place)
+            self._next[partition := partition_of(self._waiting.popleft())] = record.offset + 1
+            self._uncommitted.add(partition)
             self.size -= size
             bytes_max -= size
-        self._pass_gaps()
+        self._skip_gaps()
         return records
 
     def positions(self) -> Partitions:
         """Return the next offset to deliver for each assigned partition where it is known."""
-        return [confluent_kafka.TopicPartition(*place, self._next[place]) for place in self.assigned if place in self._next]
+        return [
+            confluent_kafka.TopicPartition(*partition, self._next[partition])
+            for partition in self.assigned
+            if partition in self._next
+        ]
 
     def confirm(self) -> None:
         """Store the offsets of the delivered records for the next automatic commit, now that the client has received them."""
@@ -238,10 +252,10 @@ class Member:
         raise Rejected(Code.ILLEGAL_STATE, problem)
 
     def commit(self, offsets: Partitions) -> None:
-        for one in self._consumer.commit(offsets=list(offsets), asynchronous=False) if offsets else ():
-            if one.error is not None:
-                raise KafkaException(one.error)
-            self._uncommitted.discard(TopicPartition(one.topic, one.partition))
+        for result in self._consumer.commit(offsets=list(offsets), asynchronous=False) if offsets else ():
+            if result.error is not None:
+                raise KafkaException(result.error)
+            self._uncommitted.discard(TopicPartition(result.topic, result.partition))
 
     def close(self) -> None:
         self._consumer.close()

@@ -21,10 +21,12 @@ def parsed(text: str, name: str) -> dict[int, StoredPosition]:
     """Parse a position string into a position for each partition. Raises Rejected, which cites the header or parameter `name`."""
     if not (parts := TEXT.fullmatch(text)):
         raise Rejected(400, f"{name} is no position of this gateway, such as 5f3a09c1/0:17,1:4")
-    found: dict[int, StoredPosition] = {}
-    for number, offset in (map(int, one.split(":")) for one in parts[2].split(",")):
-        found[number] = StoredPosition(offset, parts[1] or "", found[number].offset if number in found else NO_EPOCH, offset)
-    return found
+    positions: dict[int, StoredPosition] = {}
+    for number, offset in (map(int, part.split(":")) for part in parts[2].split(",")):
+        positions[number] = StoredPosition(
+            offset, parts[1] or "", positions[number].offset if number in positions else NO_EPOCH, offset
+        )
+    return positions
 
 
 def head_of(position: StoredPosition) -> bytes:
@@ -42,10 +44,10 @@ def confirmed(admin: Admin, topic: str, positions: Mapping[int, StoredPosition])
 
     Raises Rejected if the client would miss records, and AdminError.
     """
-    found, errors = partly(lambda: resume(admin, topic, positions))
+    resumed, errors = partly(lambda: resume(admin, topic, positions))
     for error in errors.values():
         if isinstance(error, Diverged):
             code = Code.NO_TOPIC if isinstance(error, OtherTopic) else Code.OUT_OF_RANGE
             raise Rejected(code, f"{error}; continue with plain offsets instead of this position")
         raise error
-    return found
+    return resumed

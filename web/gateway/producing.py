@@ -166,10 +166,10 @@ def _to_resend(records: Sequence[Outgoing], outcomes: Sequence[Outcome]) -> dict
 
     A record is left out if a later one of its request is stored in its partition, because the order would change.
     """
-    refused = {index: one.partition for index, one in enumerate(outcomes) if isinstance(one, _SharedRefusal)}
+    refused = {index: outcome.partition for index, outcome in enumerate(outcomes) if isinstance(outcome, _SharedRefusal)}
     if not refused:
         return {}
-    last_stored = {one.partition(): index for index, one in enumerate(outcomes) if not isinstance(one, AdminError)}
+    last_stored = {outcome.partition(): index for index, outcome in enumerate(outcomes) if not isinstance(outcome, AdminError)}
     return {
         index: (key, value, refused[index], headers)
         for index, (key, value, _, headers) in enumerate(records)
@@ -206,7 +206,8 @@ class _Sender:
         self._shapes[topic.name] = topic.id, len(topic.partitions)
 
     async def send(self, topic: str, records: Sequence[Outgoing]) -> list[Outcome]:
-        receipts, produce = _Receipts(len(records), self._refusals[topic]), self._producer.produce
+        receipts = _Receipts(len(records), self._refusals[topic])
+        produce = self._producer.produce
         for index, (key, value, partition, headers) in enumerate(records):
             note = partial(receipts.note, index)
             try:
@@ -224,7 +225,7 @@ class _Sender:
         await self._wait(receipts)
         receipts.mark_shared_refusals()
         unknown = self._fatal or Unavailable("the record was not acknowledged in time; it may have been stored")
-        return [unknown if one is None else one for one in receipts.outcomes]
+        return [unknown if outcome is None else outcome for outcome in receipts.outcomes]
 
     async def _wait(self, receipts: "_Receipts") -> None:
         self._requests += 1
@@ -253,7 +254,8 @@ class _Receipts:
         self.outcomes: list[Outcome | None] = [None] * count
         self.complete = asyncio.get_running_loop().create_future()
         self._missing = count
-        self._refusals, self._earlier = refusals, refusals.copy()
+        self._refusals = refusals
+        self._earlier = refusals.copy()
         self._refused: dict[int, int] = {}  # the partitions of this request's refused records, by index
 
     def note(self, index: int, error: KafkaError | None, message: Message) -> None:

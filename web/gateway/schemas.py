@@ -28,7 +28,8 @@ class Codec:
     """Converts between JSON and the bytes of a record, for the schema with this id or GUID."""
 
     def __init__(self, name: str, schema: Schema, used: Named) -> None:
-        self._name, self.type = name, schema.type
+        self._name = name
+        self.type = schema.type
         self._codec: Any = (AvroJson if self.type == AVRO else CODECS[self.type])(schema.text, used)
 
     @property
@@ -65,7 +66,8 @@ class Schemas:
         """
 
         def register() -> int:
-            registry, body = self._registry(), {"schema": text, "schemaType": kind}
+            registry = self._registry()
+            body = {"schema": text, "schemaType": kind}
             try:
                 return int(registry.send("POST", "subjects", subject, body=body)["id"])
             except Refusal:
@@ -83,10 +85,13 @@ class Schemas:
         """Return the codec for a schema id, which must be a version of the subject, in any context."""
 
         def check() -> bool:
-            registry, path = self._registry(), ("schemas", "ids", schema_id, "versions")
+            registry = self._registry()
+            path = ("schemas", "ids", schema_id, "versions")
             versions = registry.find(*path, subject=subject) or registry.get(*path)
             latest = registry.find("subjects", subject, "versions", "latest") or {}  # it names the subject behind an alias
-            if all(split(one["subject"])[1] != subject and one["subject"] != latest.get("subject") for one in versions):
+            if all(
+                split(version["subject"])[1] != subject and version["subject"] != latest.get("subject") for version in versions
+            ):
                 raise Rejected(Code.INVALID_SCHEMA, f"the schema {schema_id} is no version of the subject {subject}")
             return True
 

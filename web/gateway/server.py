@@ -34,7 +34,8 @@ class Gateway(Server):
         public_url: str | None = None,
         undecodable: Undecodable | None = None,
     ) -> None:
-        origins, host_names = [*map(checked_origin, cors_origins)], [*settings.host_names]
+        origins = [*map(checked_origin, cors_origins)]
+        host_names = [*settings.host_names]
         if public_url is not None:
             public_url = checked_url(public_url)
             host_names.append(str(urlsplit(public_url).hostname))
@@ -73,7 +74,8 @@ def application(public_url: str | None = None, undecodable: Undecodable | None =
         exception_handlers=dict.fromkeys(HANDLED, response_to),
         generate_unique_id_function=lambda route: route.name,
     )
-    app.state.public_url, app.state.undecodable = public_url, undecodable
+    app.state.public_url = public_url
+    app.state.undecodable = undecodable
     for router in ROUTERS:
         app.include_router(router)
     app.add_route("/healthz", lambda _request: Response("ok\n", media_type="text/plain"), include_in_schema=False)

@@ -17,7 +17,9 @@ class Slots:
     """
 
     def __init__(self, things: str, total_max: int, of_user_max: int) -> None:
-        self._things, self._total_max, self._of_user_max = things, total_max, of_user_max
+        self._things = things
+        self._total_max = total_max
+        self._of_user_max = of_user_max
         self._users: list[str | None] = []
         self._lock = threading.Lock()
 

@@ -126,14 +126,23 @@ def partition_map(viewer: Viewing, topic: str = "", internal: bool = False, node
     Internal topics are included only with `internal`.
     """
     state = state_of(viewer)
-    ill = {one.partition: one for one in state.summary.not_whole}
-    chosen = [one for one in state.topics.values() if topic.lower() in one.name.lower() and (internal or not one.is_of_cluster)]
-    places = [place for one in chosen for place in one.places() if node in (None, *one.partitions[place.partition].replicas)]
+    unhealthy = {problem.partition: problem for problem in state.summary.not_whole}
+    chosen = [
+        candidate
+        for candidate in state.topics.values()
+        if topic.lower() in candidate.name.lower() and (internal or not candidate.is_of_cluster)
+    ]
+    partitions = [
+        tp
+        for chosen_topic in chosen
+        for tp in chosen_topic.places()
+        if node in (None, *chosen_topic.partitions[tp.partition].replicas)
+    ]
     shown = []
-    for place in sorted(sorted(places, key=lambda place: place not in ill)[:MAPPED_MAX]):
-        one = ill.get(place) or state.topics[place.topic].partitions[place.partition]
-        shown.append(Placement(*place, one.leader, one.replicas, one.in_sync))
-    return Map(len(places), shown)
+    for tp in sorted(sorted(partitions, key=lambda partition: partition not in unhealthy)[:MAPPED_MAX]):
+        layout = unhealthy.get(tp) or state.topics[tp.topic].partitions[tp.partition]
+        shown.append(Placement(*tp, layout.leader, layout.replicas, layout.in_sync))
+    return Map(len(partitions), shown)
 
 
 @router.get("/cluster/traffic")
@@ -160,24 +169,26 @@ def events(viewer: Viewing, topic: str | None = None, partition: int | None = No
     if not viewer.is_quorumlog():
         raise Unsupported("only the controller of quorumlog reports its decisions")
     cluster_id = state_of(viewer).summary.cluster_id
-    found = viewer.cache("events", 2, lambda: viewer.timeline(cluster_id).update())
-    return [one for one in reversed(found) if topic in (None, one.topic) and partition in (None, one.partition)][:EVENTS_MAX]
+    timeline = viewer.cache("events", 2, lambda: viewer.timeline(cluster_id).update())
+    return [event for event in reversed(timeline) if topic in (None, event.topic) and partition in (None, event.partition)][
+        :EVENTS_MAX
+    ]
 
 
 @router.get("/partition")
 def explain(viewer: Viewing, topic: str, partition: Annotated[int, Query(ge=0)]) -> Explanation:
     """Explain why a partition has no leader, is under-replicated or does not move, and what to do."""
-    place = TopicPartition(topic, partition)
-    facts = viewer.cache(("explain", place), 2, lambda: read_facts(viewer.prober, place))
-    found = partition_findings(facts)
+    tp = TopicPartition(topic, partition)
+    facts = viewer.cache(("explain", tp), 2, lambda: read_facts(viewer.prober, tp))
+    findings = partition_findings(facts)
     return Explanation(
         Placement(topic, partition, facts.leader, facts.replicas, facts.in_sync),
         facts.nodes,
-        {node: one.behind for node, one in facts.found.items()},
+        {node: replica.behind for node, replica in facts.found.items()},
         facts.move.to if facts.move else None,
         facts.min_in_sync,
-        [one.text for one in found],
-        [ShownFinding(**shown_fields(one)) for one in found],
+        [finding.text for finding in findings],
+        [ShownFinding(**shown_fields(finding)) for finding in findings],
     )
 
 
@@ -192,14 +203,19 @@ def _observed(viewer: Viewer) -> tuple[Overview, State]:
 
 def _observe(viewer: Viewer) -> tuple[Overview, State]:
     state = read_state(viewer.prober)
-    health, summary, services = health_of(viewer.prober, state), state.summary, _services(viewer)
+    health = health_of(viewer.prober, state)
+    summary = state.summary
+    services = _services(viewer)
     nodes = []
-    for one in summary.nodes:
-        service, slow = services.get(one.id, Service()), state.slow.get(one.id)
-        nodes.append(Node(one.id, one.address, one.state, service.word, service.rack, slow, one.leads, one.replicas, one.in_sync))
+    for node in summary.nodes:
+        service = services.get(node.id, Service())
+        slow = state.slow.get(node.id)
+        nodes.append(
+            Node(node.id, node.address, node.state, service.word, service.rack, slow, node.leads, node.replicas, node.in_sync)
+        )
     verdict = health.healthy, health.reasons, health.warnings, health.quorum, summary.controller
     counts = summary.topics, summary.partitions, summary.under_replicated, summary.leaderless
-    internal = sum(len(one.partitions) for one in state.topics.values() if one.is_of_cluster)
+    internal = sum(len(topic.partitions) for topic in state.topics.values() if topic.is_of_cluster)
     return Overview(summary.cluster_id, viewer.is_quorumlog(), *verdict, *counts, internal, nodes), state
 
 

@@ -30,16 +30,16 @@ LINES_TYPE = "application/x-ndjson"
 LINES = "Lines of JSON, each with this schema. After an error, the last one is a Failure."  # describes a `streamed` response
 
 CHANGER = "quorumlog.changer"  # scope key of a request that changes something; its value is the viewer
-_harmless: set[object] = set()
+_read_only_endpoints: set[object] = set()
 _streams: list[str | None] = []  # the user of each open stream
 _streams_lock = threading.Lock()
 _adapter_of: Callable[[type], TypeAdapter[Any]] = cache(TypeAdapter)
 
 
-def _exact(given: object) -> int:
+def _exact(value: object) -> int:
     """Parse a 64-bit integer from an int or a decimal string. A float is refused, because it may have been rounded."""
-    is_whole = type(given) is int or (isinstance(given, str) and re.fullmatch(DECIMAL, given))
-    if not is_whole or not -(2**63) <= (number := int(str(given))) < 2**63:
+    is_whole = type(value) is int or (isinstance(value, str) and re.fullmatch(DECIMAL, value))
+    if not is_whole or not -(2**63) <= (number := int(str(value))) < 2**63:
         raise ValueError("expected a whole number of at most 64 bits")
     return number
 
@@ -62,7 +62,7 @@ class Body(BaseModel):
 
 def changes_nothing(endpoint: Endpoint) -> Endpoint:
     """Mark a route that is not GET, and yet may be used in read-only mode."""
-    _harmless.add(endpoint)
+    _read_only_endpoints.add(endpoint)
     return endpoint
 
 
@@ -83,7 +83,7 @@ def viewers_of(request: Request) -> Viewers:
 
 
 def _is_change(request: Request) -> bool:
-    return request.method not in ("GET", "HEAD") and request.scope["endpoint"] not in _harmless
+    return request.method not in ("GET", "HEAD") and request.scope["endpoint"] not in _read_only_endpoints
 
 
 def forgetting_after_changes(app: ASGIApp) -> ASGIApp:
@@ -172,7 +172,8 @@ class _Stream(StreamingResponse):
             if len(_streams) >= STREAMS_MAX or (user is not None and _streams.count(user) >= STREAMS_OF_USER_MAX):
                 raise Rejected(429, "unavailable", "too many searches, tails and exports are running; try again when one ends")
             _streams.append(user)
-        self._user, self._chunks = user, chunks
+        self._user = user
+        self._chunks = chunks
         try:
             first = [next(chunks, b"")] if starts_now else []
         except BaseException:

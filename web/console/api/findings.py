@@ -30,4 +30,4 @@ class ShownFinding:
 
 
 def shown_fields(finding: Finding) -> dict[str, Any]:
-    return {one.name: getattr(finding, one.name) for one in fields(ShownFinding)}
+    return {field.name: getattr(finding, field.name) for field in fields(ShownFinding)}

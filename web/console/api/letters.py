@@ -72,14 +72,14 @@ class LetterSelection(Body):
 
     def batches(self, viewer: Viewer, wanted: Spans) -> Generator[tuple[list[Letter], float], None, None]:
         """Yield batches of the matching dead-letter records, each with the fraction read so far. `error` is not applied here."""
-        places = [(one.partition, one.offset) for one in self.letters]
-        accepts = wants(places, expression(self.cause) if self.cause else None, self.group or None)
+        positions = [(letter.partition, letter.offset) for letter in self.letters]
+        accepts = wants(positions, expression(self.cause) if self.cause else None, self.group or None)
         with closing(letter_batches(viewer.admin, wanted)) as batches:
             yield from ((list(filter(accepts, letters)), share) for letters, share in batches)
 
     def of_error(self, letters: list[Letter]) -> list[Letter]:
         """Return the records whose exception is `error`, or all of them if `error` is empty."""
-        return [one for one in letters if not self.error or one.error[:TEXT_MAX] == self.error]
+        return [letter for letter in letters if not self.error or letter.error[:TEXT_MAX] == self.error]
 
 
 class LettersRequest(LetterSelection):
@@ -204,16 +204,23 @@ def letter_topics(viewer: Viewing) -> LetterTopics:
 @changes_nothing
 def list_letters(viewer: Viewing, request: LettersRequest) -> StreamingResponse:
     """List the dead-letter records that were not replayed, and their causes, as lines of JSON with the progress."""
-    wanted, decoder = request.spans(viewer), decoder_of(viewer)
+    wanted = request.spans(viewer)
+    decoder = decoder_of(viewer)
     warnings: list[str] = []
     guard = LetterGuard(viewer.admin, request.topic, warnings.append)
 
     def lines() -> Generator[LettersProgress, None, None]:
-        causes, shown, count, last_s = list[Cause](), list[ShownLetter](), 0, time.monotonic()
+        causes = list[Cause]()
+        shown = list[ShownLetter]()
+        count = 0
+        last_s = time.monotonic()
         with closing(request.batches(viewer, wanted)) as batches:
             for letters, share in batches:
-                causes, chosen = causes_of(guard.checked(letters), causes) if letters else causes, request.of_error(letters)
-                shown += [_shown(one, decoder) for one in chosen[max(0, request.skip - count) :][: request.count - len(shown)]]
+                causes = causes_of(guard.checked(letters), causes) if letters else causes
+                chosen = request.of_error(letters)
+                shown += [
+                    _shown(letter, decoder) for letter in chosen[max(0, request.skip - count) :][: request.count - len(shown)]
+                ]
                 count += len(chosen)
                 if time.monotonic() - last_s >= LINE_S:
                     yield LettersProgress(share, count, _causes(causes), [], False, [])
@@ -228,11 +235,13 @@ def list_letters(viewer: Viewing, request: LettersRequest) -> StreamingResponse:
 @changes_nothing
 def preview_letters(viewer: Viewing, request: LetterReplay) -> StreamingResponse:
     """Count the dead-letter records that a replay would send to each topic, as lines of JSON with the progress."""
-    wanted, routing = request.spans(viewer), request.router(viewer)
+    wanted = request.spans(viewer)
+    routing = request.router(viewer)
     guard = LetterGuard(viewer.admin, request.topic)
 
     def lines() -> Generator[LetterPlan, None, None]:
-        counts, last_s = Counter[tuple[str, str]](), time.monotonic()
+        counts = Counter[tuple[str, str]]()
+        last_s = time.monotonic()
         with closing(request.batches(viewer, wanted)) as batches:
             for letters, share in batches:
                 counts.update(routing.preview(guard.checked(request.of_error(letters))))
@@ -263,7 +272,7 @@ def discard_letters(viewer: Viewing, request: LettersUntil) -> StreamingResponse
 
     `/letters/read` returns their number, and the cursor for `until`.
     """
-    return _in_steps(viewer, request, lambda replay, letters: replay.discard([one.place for one in letters]))
+    return _in_steps(viewer, request, lambda replay, letters: replay.discard([letter.place for letter in letters]))
 
 
 def _in_steps(
@@ -277,19 +286,25 @@ def _in_steps(
     def lines() -> Generator[LettersReplayed, None, None]:
         guard = LetterGuard(viewer.admin, request.topic)
         replay = Replay(viewer.admin, request.topic)  # before the ends are requested: it stops any other replay
-        wanted, held, count, last_s = request.spans(viewer), list[Letter](), 0, time.monotonic()
+        wanted = request.spans(viewer)
+        pending = list[Letter]()
+        count = 0
+        last_s = time.monotonic()
         yield LettersReplayed(0, 0, False)
         # The notes of other replays may lie behind `until`, so the whole topic is read.
-        ends = {place.partition: span.end for place, span in (before(wanted, request.until) if request.until else wanted).items()}
+        ends = {tp.partition: span.end for tp, span in (before(wanted, request.until) if request.until else wanted).items()}
         with closing(request.batches(viewer, wanted)) as batches:
             for letters, share in batches:
-                held += guard.checked(one for one in request.of_error(letters) if one.place[1] < ends[one.place[0]])
-                if len(held) >= COUNT_MAX or sum(len(one.message) for one in held) >= TRANSACTION_BYTES:
-                    count, held = count + step(replay, held), []
+                pending += guard.checked(
+                    letter for letter in request.of_error(letters) if letter.place[1] < ends[letter.place[0]]
+                )
+                if len(pending) >= COUNT_MAX or sum(len(letter.message) for letter in pending) >= TRANSACTION_BYTES:
+                    count = count + step(replay, pending)
+                    pending = []
                 if time.monotonic() - last_s >= LINE_S:
                     yield LettersReplayed(share, count, False)
                     last_s = time.monotonic()
-        count += step(replay, held)
+        count += step(replay, pending)
         check(count)
         yield LettersReplayed(1, count, True)
 
@@ -298,13 +313,14 @@ def _in_steps(
 
 def _causes(causes: list[Cause]) -> list[LetterCause]:
     return [
-        LetterCause(one.error[:TEXT_MAX], one.count, one.first_ms, one.last_ms, _cut(one.example, TEXT_MAX))
-        for one in causes[:CAUSES_MAX]
+        LetterCause(cause.error[:TEXT_MAX], cause.count, cause.first_ms, cause.last_ms, _cut(cause.example, TEXT_MAX))
+        for cause in causes[:CAUSES_MAX]
     ]
 
 
 def _shown(letter: Letter, decoder: LenientDecoder) -> ShownLetter:
-    group, topic = letter.causes.get(GROUP) or letter.causes.get(CONNECTOR), letter.causes.get(TOPIC)
+    group = letter.causes.get(GROUP) or letter.causes.get(CONNECTOR)
+    topic = letter.causes.get(TOPIC)
     return ShownLetter(
         show(letter.message, decoder, OF_LETTER, hides=is_cause),
         letter.error[:TEXT_MAX],

@@ -52,11 +52,20 @@ def list_mirrors(viewer: Viewing) -> list[Mirror]:
     return viewer.cache("mirrors", MAX_AGE_S, lambda: [_mirror(status_of(admin, name)) for name in mirror_names(admin)])
 
 
-def _mirror(one: Status) -> Mirror:
-    partitions = [_partition(copy) for copy in one.partitions]
-    return Mirror(one.name, one.state, one.source, one.lag_records, one.lag_ms / 1000, one.stops(), one.troubles(), partitions)
+def _mirror(status: Status) -> Mirror:
+    partitions = [_partition(copy) for copy in status.partitions]
+    return Mirror(
+        status.name,
+        status.state,
+        status.source,
+        status.lag_records,
+        status.lag_ms / 1000,
+        status.stops(),
+        status.troubles(),
+        partitions,
+    )
 
 
-def _partition(one: Copy) -> MirroredPartition:
-    end, lag = (None if number < 0 else number for number in (one.source_end, one.lag_records))
-    return MirroredPartition(one.topic, one.partition, one.state, one.high_watermark, end, lag, one.lag_ms / 1000)
+def _partition(copy: Copy) -> MirroredPartition:
+    end, lag = (None if number < 0 else number for number in (copy.source_end, copy.lag_records))
+    return MirroredPartition(copy.topic, copy.partition, copy.state, copy.high_watermark, end, lag, copy.lag_ms / 1000)

@@ -98,15 +98,17 @@ class PartitionMove:
 @changes_nothing
 def preview_service(change: ServiceChange, viewer: Viewing) -> ServicePreview:
     """Show which leaderships and replicas a node would give up. A decommission that the controller would refuse is an error."""
-    state, _ = read_state(viewer.prober), change.bytes_per_s
-    node, services = state.node(change.node), viewer.admin.nodes.services()
+    state = read_state(viewer.prober)
+    _ = change.bytes_per_s
+    node = state.node(change.node)
+    services = viewer.admin.nodes.services()
     shrinking = []
     if change.service == "decommissioned":
         viewer.admin.nodes.decommission(node.id, validate_only=True)
         shrinking = evacuation.shrinking_topics(viewer.admin, state, node.id)
-    others = state.up - {node.id} - {other for other, one in services.items() if one.word != "in service"}
-    led = [one for topic in state.topics.values() for one in topic.partitions if one.leader == node.id]
-    kept = sum(not others.intersection(one.in_sync) for one in led)
+    others = state.up - {node.id} - {node_id for node_id, service in services.items() if service.word != "in service"}
+    led = [partition for topic in state.topics.values() for partition in topic.partitions if partition.leader == node.id]
+    kept = sum(not others.intersection(partition.in_sync) for partition in led)
     verdict = find_verdict(viewer.prober, node.id)
     return ServicePreview(node.leads, node.replicas, kept, verdict.reasons, verdict.warnings, shrinking)
 
@@ -114,7 +116,8 @@ def preview_service(change: ServiceChange, viewer: Viewing) -> ServicePreview:
 @router.put("/node", status_code=204)
 def change_service(change: ServiceChange, viewer: Viewing) -> None:
     """Drain or decommission a node, or return it to service."""
-    admin, state = viewer.admin, read_state(viewer.prober)
+    admin = viewer.admin
+    state = read_state(viewer.prober)
     state.node(change.node)
     if change.service == "decommissioned":
         evacuation.decommission(admin, state, change.node, change.bytes_per_s)
@@ -149,20 +152,26 @@ def stop_balance(viewer: Viewing) -> None:
 def moves(viewer: Viewing) -> list[PartitionMove]:
     """List the partition moves in progress."""
     copies = viewer.cache("moves", 1, viewer.admin.moves.copies)
-    return [PartitionMove(*place, one.move.origin, one.move.to, share=round(one.share, 3)) for place, one in copies.items()]
+    return [
+        PartitionMove(*partition, copy.move.origin, copy.move.to, share=round(copy.share, 3))
+        for partition, copy in copies.items()
+    ]
 
 
 @router.post("/moves/preview")
 @changes_nothing
 def preview_moves(request: MoveRequest, viewer: Viewing) -> list[PartitionMove]:
     """List the partitions that would move, and the bytes that would be copied."""
-    wanted, _ = _wanted(request, viewer), request.bytes_per_s
-    partitions, sizes, found = viewer.admin.topics.describe(request.topic).partitions, viewer.admin.logs.sizes(wanted), []
-    for place, nodes in wanted.items():
-        if list(origin := partitions[place.partition].replicas) != list(nodes):
-            size = max(sizes[place].values(), default=0)
-            found.append(PartitionMove(*place, origin, nodes, size * len({*nodes} - {*origin})))
-    return found
+    wanted = _wanted(request, viewer)
+    _ = request.bytes_per_s
+    partitions = viewer.admin.topics.describe(request.topic).partitions
+    sizes = viewer.admin.logs.sizes(wanted)
+    planned = []
+    for tp, nodes in wanted.items():
+        if list(origin := partitions[tp.partition].replicas) != list(nodes):
+            size = max(sizes[tp].values(), default=0)
+            planned.append(PartitionMove(*tp, origin, nodes, size * len({*nodes} - {*origin})))
+    return planned
 
 
 @router.post("/moves", status_code=204)
@@ -174,8 +183,8 @@ def start_moves(request: MoveRequest, viewer: Viewing) -> None:
 @router.delete("/moves", status_code=204)
 def cancel_move(viewer: Viewing, topic: str, partition: Number) -> None:
     """Cancel the move of a partition."""
-    if not viewer.admin.moves.cancel([place := TopicPartition(topic, partition)]):
-        raise NotFound(f"{place} is not being moved")
+    if not viewer.admin.moves.cancel([tp := TopicPartition(topic, partition)]):
+        raise NotFound(f"{tp} is not being moved")
 
 
 @router.delete("/throttles", status_code=204)
@@ -187,8 +196,8 @@ def lift_throttles(viewer: Viewing) -> None:
 @router.post("/partition/election", status_code=204)
 def elect(election: Election, viewer: Viewing) -> None:
     """Elect the leader of a partition."""
-    (place,) = viewer.admin.topics.describe(election.topic).places([election.partition])
-    if error := viewer.admin.moves.elect([place], unclean=election.is_unclean).get(place):
+    (partition,) = viewer.admin.topics.describe(election.topic).places([election.partition])
+    if error := viewer.admin.moves.elect([partition], unclean=election.is_unclean).get(partition):
         raise error
 
 

@@ -20,17 +20,17 @@ Name = Annotated[str, Field(min_length=1, max_length=8000)]  # of a topic or a g
 
 def max_age_s(topics: Iterable[Topic], per_s: int = PARTITIONS_PER_S) -> float:
     """Return how long to cache a result about these topics: the more partitions they have, the longer."""
-    return max(FRESH_S, sum(len(one.partitions) for one in topics) / per_s)
+    return max(FRESH_S, sum(len(topic.partitions) for topic in topics) / per_s)
 
 
 def all_topics(viewer: Viewer) -> Mapping[str, Topic]:
-    return viewer.cache("all topics", lambda found: max_age_s(found.values(), LISTED_PER_S), viewer.admin.topics.all)
+    return viewer.cache("all topics", lambda topics: max_age_s(topics.values(), LISTED_PER_S), viewer.admin.topics.all)
 
 
 def one_topic(viewer: Viewer, name: str) -> Topic:
     """Return a topic's metadata through the viewer's cache. Raises NotFound."""
     return viewer.cache(
-        f"topic {name}", lambda found: max_age_s([found], LISTED_PER_S), lambda: viewer.admin.topics.describe(name)
+        f"topic {name}", lambda topic: max_age_s([topic], LISTED_PER_S), lambda: viewer.admin.topics.describe(name)
     )
 
 

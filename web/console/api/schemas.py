@@ -178,20 +178,24 @@ def list_subjects(viewer: Viewing, registry: Schemas) -> Subjects:
 @router.get("/schema")
 def describe_schema(registry: Schemas, subject: Subject, version: OptionalNumber = None) -> SchemaVersion:
     """Describe one version of a subject, or the latest one."""
-    every, living = versions_of(registry, subject, with_deleted=True), registry.versions(subject)
+    every = versions_of(registry, subject, with_deleted=True)
+    living = registry.versions(subject)
     number = version or (living or every)[-1]
-    found = _version(registry, subject, number, every)
+    schema = _version(registry, subject, number, every)
     own = own_level(registry, subject)
     return SchemaVersion(
         subject=subject,
         version=number,
-        id=found["id"],
-        type=found.get("schemaType") or "AVRO",
-        text=schema_text(found),
-        references=[SchemaReference(one["name"], one["subject"], one["version"]) for one in found.get("references") or ()],
+        id=schema["id"],
+        type=schema.get("schemaType") or "AVRO",
+        text=schema_text(schema),
+        references=[
+            SchemaReference(reference["name"], reference["subject"], reference["version"])
+            for reference in schema.get("references") or ()
+        ],
         referenced_by=_referring(registry, subject, [number] if number in living else []),
         versions=every,
-        deleted=[one for one in every if one not in living],
+        deleted=[candidate for candidate in every if candidate not in living],
         level=own or registry.level(subject),
         is_own_level=own is not None,
     )
@@ -206,7 +210,7 @@ def compare_versions(registry: Schemas, subject: Subject, old: Number, new: Numb
     before, after = (_version(registry, subject, number, every) for number in (old, new))
     lines = _differences(schema_text(before).split("\n"), schema_text(after).split("\n"))
     reads_old, is_read = problems_between(registry, subject, before, after)
-    return SchemaDiff(lines, *([SchemaProblem(one.text, None) for one in found] for found in (reads_old, is_read)))
+    return SchemaDiff(lines, *([SchemaProblem(problem.text, None) for problem in problems] for problems in (reads_old, is_read)))
 
 
 @router.post("/schemas/check")
@@ -216,7 +220,7 @@ def check_new_schema(registry: Schemas, wanted: NewSchema) -> SchemaCheck:
     from quorumlog.admin.schemas.earlier import check_body
 
     outcome = check_body(registry, wanted.subject, wanted.for_registry())
-    problems = [SchemaProblem(one.text, one.line) for one in outcome.problems]
+    problems = [SchemaProblem(problem.text, problem.line) for problem in outcome.problems]
     return SchemaCheck(outcome.status, registry.level(wanted.subject), problems)
 
 
@@ -257,21 +261,23 @@ def delete_schema(
 def _latest(registry: Registry, subjects: set[str]) -> dict[str, SubjectRow]:
     has_contexts = any(name.startswith(":.") for name in subjects)  # a registry without them does not know the wildcard
     # Not every registry has this list.
-    found = registry.find("schemas", latestOnly=True, subjectPrefix=has_contexts and ALL_CONTEXTS) or ()
+    schemas = registry.find("schemas", latestOnly=True, subjectPrefix=has_contexts and ALL_CONTEXTS) or ()
     return {
-        one["subject"]: SubjectRow(one["subject"], False, one["version"], one["id"], one.get("schemaType") or "AVRO")
-        for one in found
+        schema["subject"]: SubjectRow(
+            schema["subject"], False, schema["version"], schema["id"], schema.get("schemaType") or "AVRO"
+        )
+        for schema in schemas
     }
 
 
-def _version(registry: Registry, subject: str, number: int, known: list[int]) -> Mapping[str, Any]:
-    if number not in known:
-        raise NotFound(f"{subject} has no version {number}; it has {some_of(known)}")
+def _version(registry: Registry, subject: str, number: int, versions: list[int]) -> Mapping[str, Any]:
+    if number not in versions:
+        raise NotFound(f"{subject} has no version {number}; it has {some_of(versions)}")
     return dict(registry.get("subjects", subject, "versions", number, deleted=True))
 
 
 def _referring(registry: Registry, subject: str, versions: list[int]) -> list[SubjectVersion]:
-    return [SubjectVersion(*place) for place in referring(registry, subject, versions)]
+    return [SubjectVersion(*referrer) for referrer in referring(registry, subject, versions)]
 
 
 def _deleted(plan: Deletion) -> list[RegisteredSchema]:
@@ -284,27 +290,27 @@ def _differences(old: list[str], new: list[str]) -> list[DiffLine]:
     lines = []
     for change, old_start, old_end, new_start, new_end in _changes(old, new):
         if change == "equal":
-            lines += [DiffLine(at + 1, at - old_start + new_start + 1, old[at]) for at in range(old_start, old_end)]
+            lines += [DiffLine(index + 1, index - old_start + new_start + 1, old[index]) for index in range(old_start, old_end)]
         else:
-            lines += [DiffLine(at + 1, None, old[at]) for at in range(old_start, old_end)]
-            lines += [DiffLine(None, at + 1, new[at]) for at in range(new_start, new_end)]
+            lines += [DiffLine(index + 1, None, old[index]) for index in range(old_start, old_end)]
+            lines += [DiffLine(None, index + 1, new[index]) for index in range(new_start, new_end)]
     return lines
 
 
 def _changes(old: list[str], new: list[str]) -> list[tuple[str, int, int, int, int]]:
     """Return difflib's opcodes for two texts, shifted where possible so that added or removed lines begin at an opening brace."""
-    found: list[tuple[str, int, int, int, int]] = list(difflib.SequenceMatcher(None, old, new).get_opcodes())
-    for index in range(1, len(found) - 1):
-        before, (change, old_start, old_end, new_start, new_end), after = found[index - 1 : index + 2]
+    opcodes: list[tuple[str, int, int, int, int]] = list(difflib.SequenceMatcher(None, old, new).get_opcodes())
+    for index in range(1, len(opcodes) - 1):
+        before, (change, old_start, old_end, new_start, new_end), after = opcodes[index - 1 : index + 2]
         if change not in ("insert", "delete"):
             continue
         lines, start, end = (new, new_start, new_end) if change == "insert" else (old, old_start, old_end)
         for step in range(after[2] - after[1]):
             if lines[start + step].strip() == "{":
-                found[index - 1] = ("equal", before[1], old_start + step, before[3], new_start + step)
-                found[index] = (change, old_start + step, old_end + step, new_start + step, new_end + step)
-                found[index + 1] = ("equal", old_end + step, after[2], new_end + step, after[4])
+                opcodes[index - 1] = ("equal", before[1], old_start + step, before[3], new_start + step)
+                opcodes[index] = (change, old_start + step, old_end + step, new_start + step, new_end + step)
+                opcodes[index + 1] = ("equal", old_end + step, after[2], new_end + step, after[4])
                 break
             if lines[start + step] != lines[end + step]:
                 break
-    return found
+    return opcodes

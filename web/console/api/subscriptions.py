@@ -40,15 +40,24 @@ def list_subscriptions(viewer: Viewing) -> list[PushSubscription]:
     """List the push subscriptions whose groups the user may describe."""
     admin = viewer.admin
     try:
-        found = viewer.cache("subscriptions", MAX_AGE_S, lambda: statuses_of(admin, visible_subscriptions(admin)))
+        statuses = viewer.cache("subscriptions", MAX_AGE_S, lambda: statuses_of(admin, visible_subscriptions(admin)))
     except Unsupported:
         return []
-    return [_subscription(one) for one in found]
+    return [_subscription(status) for status in statuses]
 
 
-def _subscription(one: Status) -> PushSubscription:
-    failure = one.last_failure
+def _subscription(status: Status) -> PushSubscription:
+    failure = status.last_failure
     reason, age_s = (failure.reason, max(0.0, time.time() - failure.at_ms / 1000)) if failure else (None, None)
     return PushSubscription(
-        one.name, one.topic, one.url, one.state, one.gateways, one.backlog, one.failed, reason, age_s, one.outage is not None
+        status.name,
+        status.topic,
+        status.url,
+        status.state,
+        status.gateways,
+        status.backlog,
+        status.failed,
+        reason,
+        age_s,
+        status.outage is not None,
     )

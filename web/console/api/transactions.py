@@ -119,22 +119,27 @@ def list_transactions(viewer: Viewing) -> list[TransactionRow]:
 def describe_transaction(viewer: Viewing, name: Annotated[str, Query(min_length=1)]) -> TransactionDetail:
     """Describe the transaction of an id, and where it begins in each partition."""
     admin = viewer.admin
-    found = admin.transactions.describe(name)
-    producers, _ = partly(lambda: admin.transactions.producers_by_place(found.partitions))
+    transaction = admin.transactions.describe(name)
+    producers, _ = partly(lambda: admin.transactions.producers_by_place(transaction.partitions))
     ends, _ = partly(lambda: admin.topics.offsets(producers, LATEST))
-    starts = {one.place: one.start_offset for some in producers.values() for one in some if one.producer_id == found.producer_id}
+    starts = {
+        producer.place: producer.start_offset
+        for partition_producers in producers.values()
+        for producer in partition_producers
+        if producer.producer_id == transaction.producer_id
+    }
     partitions = [
-        TransactionPartition(*place, starts.get(place), _held_back(starts.get(place), ends.get(place)))
-        for place in found.partitions
+        TransactionPartition(*partition, starts.get(partition), _held_back(starts.get(partition), ends.get(partition)))
+        for partition in transaction.partitions
     ]
     return TransactionDetail(
         name,
-        found.state,
-        found.producer_id,
-        found.producer_epoch,
-        found.coordinator,
-        _age_s(found),
-        _timeout_s(found),
+        transaction.state,
+        transaction.producer_id,
+        transaction.producer_epoch,
+        transaction.coordinator,
+        _age_s(transaction),
+        _timeout_s(transaction),
         partitions,
     )
 
@@ -148,11 +153,12 @@ def list_open_transactions(viewer: Viewing) -> OpenTransactions:
 @router.post("/transactions/abort")
 def abort_hanging(viewer: Viewing, wanted: HangingTransaction) -> None:
     """Abort a transaction that no coordinator knows, on one partition."""
-    transactions, place = viewer.admin.transactions, TopicPartition(wanted.topic, wanted.partition)
-    chosen = [one for one in transactions.open_on([place]) if one.start_offset == wanted.start_offset]
+    transactions = viewer.admin.transactions
+    partition = TopicPartition(wanted.topic, wanted.partition)
+    chosen = [producer for producer in transactions.open_on([partition]) if producer.start_offset == wanted.start_offset]
     for owner in transactions.owners(chosen).values():
         raise InvalidInput(f"this transaction of {owner!r} does not hang, and may still commit; abort it as a whole")
-    transactions.abort(place, wanted.start_offset)
+    transactions.abort(partition, wanted.start_offset)
 
 
 @router.post("/transaction/fence")
@@ -164,29 +170,41 @@ def fence_producer(viewer: Viewing, wanted: TransactionalId) -> None:
 
 def _rows(admin: Admin) -> list[TransactionRow]:
     listed = admin.transactions.all()
-    described, _ = partly(lambda: admin.transactions.describe_each(one.transactional_id for one in listed if one.state in OPEN))
+    described, _ = partly(
+        lambda: admin.transactions.describe_each(entry.transactional_id for entry in listed if entry.state in OPEN)
+    )
     rows = []
-    for one in listed:
-        found = described.get(one.transactional_id)
-        about = (_age_s(found), _timeout_s(found), len(found.partitions)) if found and found.state in OPEN else (None, None, None)
-        rows.append(TransactionRow(one.transactional_id, one.producer_id, (found or one).state, one.coordinator, *about))
+    for listing in listed:
+        transaction = described.get(listing.transactional_id)
+        about = (
+            (_age_s(transaction), _timeout_s(transaction), len(transaction.partitions))
+            if transaction and transaction.state in OPEN
+            else (None, None, None)
+        )
+        rows.append(
+            TransactionRow(
+                listing.transactional_id, listing.producer_id, (transaction or listing).state, listing.coordinator, *about
+            )
+        )
     return rows
 
 
 def _open(admin: Admin) -> OpenTransactions:
-    found, errors = barriers(admin)
-    unknown = {one.producer.place for one in found if one.transactional_id is None}
+    open_barriers, errors = barriers(admin)
+    unknown = {barrier.producer.place for barrier in open_barriers if barrier.transactional_id is None}
     try:
         readers = readers_of(admin, unknown) if unknown else {}
     except AdminError:  # the coordinators of groups are not needed to end a transaction
         readers = {}
-    rows = [_open_one(one, readers.get(one.producer.place, {})) for one in found]
+    rows = [_open_transaction(barrier, readers.get(barrier.producer.place, {})) for barrier in open_barriers]
     return OpenTransactions(rows, len(errors), next(map(str, errors.values()), None))
 
 
-def _open_one(barrier: Barrier, commits: Mapping[str, int]) -> OpenTransaction:
-    producer, is_known = barrier.producer, barrier.transactional_id is not None
-    start, idle_s = producer.start_offset, seconds_since(producer.last_ms)
+def _open_transaction(barrier: Barrier, commits: Mapping[str, int]) -> OpenTransaction:
+    producer = barrier.producer
+    is_known = barrier.transactional_id is not None
+    start = producer.start_offset
+    idle_s = seconds_since(producer.last_ms)
     assert start is not None
     return OpenTransaction(
         topic=producer.place.topic,
@@ -207,9 +225,9 @@ def _held_back(start: int | None, end: int | None) -> int | None:
     return None if start is None or end is None else max(0, end - start)
 
 
-def _age_s(found: Transaction) -> int | None:
-    return seconds_since(found.began_ms) if found.state in OPEN and found.began_ms >= 0 else None
+def _age_s(transaction: Transaction) -> int | None:
+    return seconds_since(transaction.began_ms) if transaction.state in OPEN and transaction.began_ms >= 0 else None
 
 
-def _timeout_s(found: Transaction) -> float:
-    return found.timeout_ms / 1000
+def _timeout_s(transaction: Transaction) -> float:
+    return transaction.timeout_ms / 1000

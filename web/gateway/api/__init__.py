@@ -5,4 +5,4 @@ Change here: a route, its body, and its description in OpenAPI.
 
 from . import consumers, produce, reading, records, topics
 
-ROUTERS = [one.router for one in (topics, produce, consumers, records, reading)]
+ROUTERS = [module.router for module in (topics, produce, consumers, records, reading)]

@@ -61,8 +61,8 @@ async def target_of(caller: Caller, topic: str, partitions: Collection[int]) -> 
         target = await to_thread.run_sync(caller.producers.target, topic, caller.topic)
     if max(partitions, default=0) >= len(target.topic.partitions):  # it may have grown
         target = await to_thread.run_sync(caller.producers.target, topic, caller.topic, 0)
-    for one in partitions:
-        place_in(target.topic, one)
+    for partition in partitions:
+        place_in(target.topic, partition)
     return target
 
 
@@ -88,9 +88,9 @@ def format_of(request: Request) -> Format:
     media_type = media_type_of(request)
     if media_type in ("", JSON, "application/octet-stream"):
         return "binary"
-    if (found := KAFKA_TYPE.fullmatch(media_type)) is None:
+    if (match := KAFKA_TYPE.fullmatch(media_type)) is None:
         raise Rejected(415, f"Content-Type is {media_type!r}; expected {V2}, or for records a type like {type_of('json')}")
-    form: Any = found[1] or "binary"
+    form: Any = match[1] or "binary"
     return form  # type: ignore[no-any-return]  # the pattern has the names of the formats
 
 
@@ -126,8 +126,15 @@ def accepted(request: Request, offered: Sequence[str] = GENERAL) -> str | None:
         weight = re.search(r";\s*q=(\d(?:\.\d*)?)", item)
         weights[item.partition(";")[0].strip()] = float(weight[1]) if weight else 1.0
 
-    def weight_of(one: str) -> float:
-        return next((weights[name] for name in (one, "application/*", f"*/{one.partition('/')[2]}", "*/*") if name in weights), 0)
+    def weight_of(media_type: str) -> float:
+        return next(
+            (
+                weights[name]
+                for name in (media_type, "application/*", f"*/{media_type.partition('/')[2]}", "*/*")
+                if name in weights
+            ),
+            0,
+        )
 
     best = max(offered, key=weight_of)
     return best if weight_of(best) else None
@@ -138,7 +145,7 @@ async def negotiate(request: Request) -> None:
 
     A client may accept only the type of its records, even for a response without records.
     """
-    named = [found[0] for found in KAFKA_TYPE.finditer(request.headers.get("accept", ""))]
+    named = [match[0] for match in KAFKA_TYPE.finditer(request.headers.get("accept", ""))]
     request.state.media_type = accepted(request, [*GENERAL, *named])
     if request.state.media_type is None:
         raise Rejected(406, f"Accept allows neither {V2} nor {JSON}")
@@ -146,9 +153,9 @@ async def negotiate(request: Request) -> None:
 
 def type_of_records(request: Request, form: Format) -> str:
     """Return the accepted media type for a response with records of this format. Raises Rejected if there is none."""
-    if (found := accepted(request, [type_of(form), f"application/vnd.kafka.{form}.v1+json", *GENERAL])) is None:
+    if (media_type := accepted(request, [type_of(form), f"application/vnd.kafka.{form}.v1+json", *GENERAL])) is None:
         raise Rejected(Code.OTHER_FORMAT, f"this instance has the format {form}: accept {type_of(form)}")
-    return found
+    return media_type
 
 
 NEGOTIATED = [Depends(negotiate)]
@@ -162,7 +169,7 @@ def content_of(kind: Any, media_types: Sequence[str] = (V2, JSON)) -> dict[str, 
     """Return the OpenAPI `content` object for a msgspec type, and add its schemas to `components`."""
     (schema,), used = msgspec.json.schema_components([kind], ref_template=REFERENCE)
     components.update(used)
-    return {one: {"schema": schema} for one in media_types}
+    return {media_type: {"schema": schema} for media_type in media_types}
 
 
 def described(returns: Any = None, takes: Any = None, *, as_types: Sequence[str] = (V2, JSON)) -> dict[str, Any]:

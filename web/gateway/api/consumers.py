@@ -142,10 +142,8 @@ def create_instance(request: Request, group: Annotated[str, Path(pattern=NAME)])
         "enable.auto.commit": False not in (body.auto_commit_enable, body.enable_auto_commit),
         "isolation.level": body.isolation_level or "read_committed",
     }
-    name, timeout_s = (
-        body.name or body.id or f"consumer-{uuid.uuid4()}",
-        _seconds(body.consumer_request_timeout_ms, TIMEOUT_MS / 1000),
-    )
+    name = body.name or body.id or f"consumer-{uuid.uuid4()}"
+    timeout_s = _seconds(body.consumer_request_timeout_ms, TIMEOUT_MS / 1000)
     caller_of(request).instances.create(
         group, name, InstanceOptions(form, timeout_s, max(1, body.fetch_min_bytes or 1), settings)
     )
@@ -207,17 +205,17 @@ def assign(request: Request, found: Found) -> None:
     """Assign partitions to the instance manually. It must have no subscription."""
     if (wanted := body_of(request, Places).partitions) is None:
         raise Rejected(422, "an assignment needs partitions")
-    places = _existing(request, wanted)
+    partitions = _existing(request, wanted)
     with found.member() as member:
         found.check_unsubscribed(member)
         member.confirm()
-        member.assign(places)
+        member.assign(partitions)
 
 
 @router.get(f"{INSTANCE}/assignments", **described(Places))
 def show_assignments(request: Request, found: Found) -> Response:
     with found.member() as member:
-        return respond(request, Places([Place(*one) for one in member.assigned]))
+        return respond(request, Places([Place(*partition) for partition in member.assigned]))
 
 
 @router.get(f"{INSTANCE}/records", **described(list[Record], as_types=[*map(type_of, get_args(Format)), *GENERAL[:2]]))
@@ -229,7 +227,8 @@ def read_records(
     undecodable: IfUndecodable = None,
 ) -> Response:
     """Fetch the instance's next records. With automatic commits, this request confirms the records of the previous one."""
-    caller, options = caller_of(request), found.options
+    caller = caller_of(request)
+    options = found.options
     media_type = type_of_records(request, options.form)
     bytes_max = min(max_bytes, RESPONSE_BYTES_MAX) if max_bytes > 0 else RESPONSE_BYTES_MAX
     with found.member() as member:
@@ -243,7 +242,7 @@ def read_records(
             return respond(request, [], media_type)
         if is_over:
             records = found.deliver(
-                bytes_max, lambda one: shown(one, options.form, caller.schemas, undecodable, of_instance=True)
+                bytes_max, lambda message: shown(message, options.form, caller.schemas, undecodable, of_instance=True)
             )
             return respond(request, records, media_type)
 
@@ -254,12 +253,12 @@ def commit_offsets(request: Request, found: Found) -> Response:
 
     Each offset is that of the last handled record. Without offsets, all delivered records are committed.
     """
-    given = body_of(request, Positions).offsets
-    _existing(request, given or ())
-    offsets = [*map(_behind, given or ())]
+    requested = body_of(request, Positions).offsets
+    _existing(request, requested or ())
+    offsets = [*map(_behind, requested or ())]
     try:
         with found.member() as member:
-            if given is None:
+            if requested is None:
                 offsets = [*member.commit_delivered()]
             else:
                 member.commit(offsets)
@@ -269,7 +268,9 @@ def commit_offsets(request: Request, found: Found) -> Response:
                 Code.ILLEGAL_STATE, f"nothing was committed: the group rebalances, or has other members: {error}"
             ) from None
         raise
-    return respond(request, [Position(one.topic, one.partition, one.offset, one.metadata or "") for one in offsets])
+    return respond(
+        request, [Position(position.topic, position.partition, position.offset, position.metadata or "") for position in offsets]
+    )
 
 
 @router.get(f"{INSTANCE}/offsets", **described(Positions, Places))
@@ -277,11 +278,11 @@ def show_offsets(request: Request, found: Found, group: str) -> Response:
     """Return the group's committed offsets for the given partitions, or by default for the assigned ones."""
     wanted = body_of(request, Places).partitions
     with found.member() as member:
-        places = member.assigned if wanted is None else [one.place for one in wanted]
-    check_topics(caller_of(request).admin, [place.topic for place in places], Operation.DESCRIBE)
+        partitions = member.assigned if wanted is None else [partition.place for partition in wanted]
+    check_topics(caller_of(request).admin, [tp.topic for tp in partitions], Operation.DESCRIBE)
     commits = caller_of(request).admin.groups.commits([group])[group]
-    known = {place: commits[place] for place in places if place in commits}
-    offsets = [Position(*place, offset, text.removesuffix("\0")) for place, (offset, text) in known.items()]
+    committed = {tp: commits[tp] for tp in partitions if tp in commits}
+    offsets = [Position(*tp, offset, text.removesuffix("\0")) for tp, (offset, text) in committed.items()]
     return respond(request, Positions(offsets))  # confluent-kafka commits the metadata with C's terminating 0
 
 
@@ -289,35 +290,40 @@ def show_offsets(request: Request, found: Found, group: str) -> Response:
 def seek(request: Request, found: Found) -> None:
     """Move the instance to the given offsets, or to the first records that are not older than the given times."""
     body = body_of(request, Goals)
-    times = {one.place: max(0, round(1000 * one.timestamp.timestamp())) for one in body.timestamps or ()}
-    _seek(request, found, {one.place: one.offset for one in body.offsets or ()}, times)
+    times = {moment.place: max(0, round(1000 * moment.timestamp.timestamp())) for moment in body.timestamps or ()}
+    _seek(request, found, {position.place: position.offset for position in body.offsets or ()}, times)
 
 
 @router.post(f"{INSTANCE}/positions/{{edge}}", **described(takes=Places))
 def seek_to_edge(request: Request, found: Found, edge: Literal["beginning", "end"]) -> None:
     """Move the instance to the beginning or the end of the given partitions, or by default of all assigned ones."""
-    wanted = [one.place for one in body_of(request, Places).partitions or ()]
+    wanted = [partition.place for partition in body_of(request, Places).partitions or ()]
     found.await_partitions()
     with found.member() as member:
-        places = wanted or member.assigned
-    _seek(request, found, {}, dict.fromkeys(places, EARLIEST if edge == "beginning" else LATEST))
+        partitions = wanted or member.assigned
+    _seek(request, found, {}, dict.fromkeys(partitions, EARLIEST if edge == "beginning" else LATEST))
 
 
-def _seek(request: Request, found: Instance, offsets: dict[TopicPartition, int], times: Mapping[TopicPartition, int]) -> None:
+def _seek(request: Request, instance: Instance, offsets: dict[TopicPartition, int], times: Mapping[TopicPartition, int]) -> None:
     """Check the offsets against the logs, convert the times to offsets, and move the instance there."""
-    found.await_partitions()
-    with found.member() as member:
+    instance.await_partitions()
+    with instance.member() as member:
         member.check_assigned([*offsets, *times])
-    topics, committed = caller_of(request).admin.topics, found.options.settings["isolation.level"] == "read_committed"
-    for place, log in (topics.watermarks(offsets) if offsets else {}).items():
-        if offsets[place] < log.start:  # librdkafka would apply auto.offset.reset, and `latest` skips all records
-            raise Rejected(Code.OUT_OF_RANGE, f"{place} begins at offset {log.start}; not at {offsets[place]}")
-        offsets[place] = min(offsets[place], log.end)  # other proxies accept an offset beyond the end
+    topics = caller_of(request).admin.topics
+    committed = instance.options.settings["isolation.level"] == "read_committed"
+    for partition, log in (topics.watermarks(offsets) if offsets else {}).items():
+        if offsets[partition] < log.start:  # librdkafka would apply auto.offset.reset, and `latest` skips all records
+            raise Rejected(Code.OUT_OF_RANGE, f"{partition} begins at offset {log.start}; not at {offsets[partition]}")
+        offsets[partition] = min(offsets[partition], log.end)  # other proxies accept an offset beyond the end
     ends = topics.offsets(times, LATEST, committed=committed) if times else {}
     for time_ms in set(times.values()):
-        at = topics.offsets([place for place in times if times[place] == time_ms], time_ms, committed=committed)
-        offsets |= {place: (ends[place] or 0) if offset is None else offset for place, offset in at.items()}
-    with found.member() as member:
+        offsets_at_time = topics.offsets(
+            [partition for partition in times if times[partition] == time_ms], time_ms, committed=committed
+        )
+        offsets |= {
+            partition: (ends[partition] or 0) if offset is None else offset for partition, offset in offsets_at_time.items()
+        }
+    with instance.member() as member:
         member.seek(offsets)
 
 
@@ -329,8 +335,8 @@ def _behind(handled: Position) -> confluent_kafka.TopicPartition:
 
 def _existing(request: Request, wanted: Iterable[Place]) -> list[TopicPartition]:
     """Return the requested partitions, after checking that each one exists."""
-    topics = {name: caller_of(request).topic(name) for name in {one.topic for one in wanted}}
-    return [place_in(topics[one.topic], one.partition) for one in wanted]
+    topics = {name: caller_of(request).topic(name) for name in {partition.topic for partition in wanted}}
+    return [place_in(topics[partition.topic], partition.partition) for partition in wanted]
 
 
 def _seconds(timeout_ms: int | None, default_s: float) -> float:

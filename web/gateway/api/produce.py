@@ -110,11 +110,12 @@ async def produce_to_partition(request: Request, topic: str, partition: int) -> 
 async def _produce(request: Request, topic: str, partition: int | None) -> Response:
     """Decode, check and send the records of a request, and respond with their receipts."""
     await negotiate(request)
-    caller, form = caller_of(request), format_of(request)
+    caller = caller_of(request)
+    form = format_of(request)
     kind: type[Batch[Any]] = Batch[BinaryRecord] if form == "binary" else Batch[JsonRecord]
     usage = f'this route takes {{"records": [{{"value": ...}}]}}. To send a body as one record, use POST /topics/{topic}/records'
     batch = await worked(request, lambda: body_of(request, kind, usage=usage))
-    named = {one for one in {partition, *(record.partition for record in batch.records)} if one is not None}
+    named = {number for number in {partition, *(record.partition for record in batch.records)} if number is not None}
     target = await target_of(caller, topic, named)
     if partition is not None and len(named) > 1:
         raise Rejected(422, f"a record names another partition than {partition}")
@@ -122,20 +123,23 @@ async def _produce(request: Request, topic: str, partition: int | None) -> Respo
         keys, values, ids = await to_thread.run_sync(_with_schemas, caller.schemas, topic, TYPES[form], batch)
     elif form == "json":
         keys = await worked(request, lambda: _encoded(batch, "key", as_key))
-        values, ids = _encoded(batch, "value", bytes), (None, None)
+        values = _encoded(batch, "value", bytes)
+        ids = (None, None)
     else:
-        keys, values, ids = [one.key for one in batch.records], [one.value for one in batch.records], (None, None)
+        keys = [record.key for record in batch.records]
+        values = [record.value for record in batch.records]
+        ids = (None, None)
     records: list[Outgoing] = [
-        (key, value, one.partition if partition is None else partition, _headers(one.headers) if one.headers else None)
-        for key, value, one in zip(keys, values, batch.records, strict=True)
+        (key, value, record.partition if partition is None else partition, _headers(record.headers) if record.headers else None)
+        for key, value, record in zip(keys, values, batch.records, strict=True)
     ]
     outcomes = await caller.producers.send(target, records)
-    if all(isinstance(one, AdminError) and one.is_not_permitted for one in outcomes):
+    if all(isinstance(outcome, AdminError) and outcome.is_not_permitted for outcome in outcomes):
         raise Rejected(Code.NOT_PERMITTED, f"topic {topic!r}: {outcomes[0]}")
     receipts = [*map(_receipt, outcomes)]
     if target.deduplicates or target.settings is None:
         for receipt, record in zip(receipts, batch.records, strict=True):
-            if record.headers and any(one.key == EVENT_ID for one in record.headers):
+            if record.headers and any(header.key == EVENT_ID for header in record.headers):
                 receipt.offset = None  # for a duplicate in a batch, librdkafka would name the offset of another record
     return respond(request, Produced(receipts, *ids))
 
@@ -147,7 +151,7 @@ def _with_schemas(schemas: Schemas, topic: str, kind: str, batch: Batch[Any]) ->
     """Encode the batch with its schemas. Return the keys, the values, and the ids of the key schema and the value schema."""
     for part, code in (("key", Code.NO_KEY_SCHEMA), ("value", Code.NO_VALUE_SCHEMA)):
         is_named = getattr(batch, f"{part}_schema") is not None or getattr(batch, f"{part}_schema_id") is not None
-        if not is_named and any(getattr(one, part) != NULL for one in batch.records):
+        if not is_named and any(getattr(record, part) != NULL for record in batch.records):
             raise Rejected(code, f"the request has {part}s, but neither {part}_schema nor {part}_schema_id")
     key = _codec(schemas, subject_of(topic, KEY), kind, batch.key_schema, batch.key_schema_id)
     value = _codec(schemas, subject_of(topic, VALUE), kind, batch.value_schema, batch.value_schema_id)
@@ -164,20 +168,20 @@ def _codec(schemas: Schemas, subject: str, kind: str, text: str | None, schema_i
 
 def _encoded(batch: Batch[Any], part: str, encode: Callable[[bytes], bytes]) -> Contents:
     """Encode the key or the value (`part`) of each record. Raises Rejected at the first one that does not fit."""
-    made: Contents = []
+    contents: Contents = []
     try:
         for record in batch.records:
             text = getattr(record, part)
-            made.append(None if text == NULL else encode(unmasked(bytes(text))))
+            contents.append(None if text == NULL else encode(unmasked(bytes(text))))
     except ValueError as error:
-        raise Rejected(Code.NOT_CONVERTED, f"records[{len(made)}].{part} {error}; no record was sent") from error
-    return made
+        raise Rejected(Code.NOT_CONVERTED, f"records[{len(contents)}].{part} {error}; no record was sent") from error
+    return contents
 
 
 def _headers(headers: Sequence[Header]) -> list[tuple[str, Any]]:
-    if any("\0" in one.key for one in headers):
+    if any("\0" in header.key for header in headers):
         raise Rejected(422, "the key of a header has the character 0")
-    return [(one.key, one.value) for one in headers]
+    return [(header.key, header.value) for header in headers]
 
 
 def _receipt(outcome: Outcome) -> Receipt:

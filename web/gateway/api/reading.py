@@ -95,28 +95,29 @@ def read_page(
 
     A page ends before a record that does not have the format; the next request then fails.
     """
-    caller, deadline_s = caller_of(request), time.monotonic() + timeout / 1000
-    place = place_in(caller.topic(topic), partition)
+    caller = caller_of(request)
+    deadline_s = time.monotonic() + timeout / 1000
+    tp = place_in(caller.topic(topic), partition)
     show = partial(shown, form=form, schemas=caller.schemas, undecodable=undecodable)
     start = last = None
     if position is not None:
-        start = _starts(caller, [place], offset, parsed(position, "position") if position else {})[partition]
-    page = Page([], (span := _spans(caller, {place: str(start.offset) if start else offset})[place]).start)
+        start = _starts(caller, [tp], offset, parsed(position, "position") if position else {})[partition]
+    page = Page([], (span := _spans(caller, {tp: str(start.offset) if start else offset})[tp]).start)
     if span.count:
-        last = _fill(page, _batches(stack, caller, {place: span}, TIMEOUT_S), show, count, span.end)
+        last = _fill(page, _batches(stack, caller, {tp: span}, TIMEOUT_S), show, count, span.end)
     else:
         check_topics(caller.admin, [topic], Operation.READ)
     if not page.records and timeout:
-        coming = _batches(stack, caller, {place: Span(page.next_offset, ENDLESS)}, None)
+        coming = _batches(stack, caller, {tp: Span(page.next_offset, ENDLESS)}, None)
         last = _fill(page, _first_batch(request, coming, deadline_s), show, count, 0)
     if start is not None:
-        page.next_position = _next_position(caller, place, start, start.advanced(page.next_offset, last))
+        page.next_position = _next_position(caller, tp, start, start.advanced(page.next_offset, last))
     return respond(request, page, JSON)
 
 
-def _next_position(caller: Caller, place: TopicPartition, start: StoredPosition, end: StoredPosition) -> str:
+def _next_position(caller: Caller, partition: TopicPartition, start: StoredPosition, end: StoredPosition) -> str:
     """Return the position at which the next page begins. Raises Rejected if the log was truncated during the read."""
-    topic, number = place
+    topic, number = partition
     end = confirmed(caller.admin, topic, {number: end})[number]
     if end.epoch != start.epoch:
         confirmed(caller.admin, topic, {number: start})
@@ -137,15 +138,18 @@ def _fill(page: Page, batches: Batches, show: Show, count: int, end: int) -> Mes
 
     If all batches fit, the page continues at `end`: not every offset has a record.
     """
-    size, last = 0, None
-    for message in (one for batch in batches for one in batch):
+    size = 0
+    last = None
+    for message in (message for batch in batches for message in batch):
         try:
             page.records.append(record := show(message))
         except Rejected:
             if page.records:
                 return last
             raise
-        page.next_offset, size, last = record.offset + 1, size + size_of(message), message
+        page.next_offset = record.offset + 1
+        size = size + size_of(message)
+        last = message
         if len(page.records) >= count or size >= RESPONSE_BYTES_MAX:
             return last
     page.next_offset = max(page.next_offset, end)
@@ -169,33 +173,39 @@ def stream_events(
     `failure`.
     """
     caller = caller_of(request)
-    found = caller.topic(topic)
+    metadata = caller.topic(topic)
     check_topics(caller.admin, [topic], Operation.READ)
-    places = [place_in(found, one) for one in partition] if partition else found.places()
-    if len(places) > PARTITIONS_MAX:
-        raise Rejected(400, f"a stream has at most {PARTITIONS_MAX} partitions, not {len(places)}: choose some with partition")
+    partitions = [place_in(metadata, number) for number in partition] if partition else metadata.places()
+    if len(partitions) > PARTITIONS_MAX:
+        raise Rejected(
+            400, f"a stream has at most {PARTITIONS_MAX} partitions, not {len(partitions)}: choose some with partition"
+        )
     if last_event_id.startswith(REPORTED):
-        last_event_id, undecodable = last_event_id.removeprefix(REPORTED), undecodable or "binary"
-    starts = _starts(caller, places, offset, parsed(last_event_id, "Last-Event-ID") if last_event_id else {})
+        last_event_id = last_event_id.removeprefix(REPORTED)
+        undecodable = undecodable or "binary"
+    starts = _starts(caller, partitions, offset, parsed(last_event_id, "Last-Event-ID") if last_event_id else {})
     show = partial(shown, form=form, schemas=caller.schemas, undecodable=undecodable)
-    chunks = _until_failure(_events(call_of(request), found, stack, starts, show, _position_event(request)))
+    chunks = _until_failure(_events(call_of(request), metadata, stack, starts, show, _position_event(request)))
     return StreamingResponse(chunks, media_type=EVENTS, headers={"X-Accel-Buffering": "no"})
 
 
 def _starts(
-    caller: Caller, places: list[TopicPartition], offset: str, given: Mapping[int, StoredPosition]
+    caller: Caller, partitions: list[TopicPartition], offset: str, positions: Mapping[int, StoredPosition]
 ) -> dict[int, StoredPosition]:
     """Return the start position of each partition: the one in `given`, or `offset` if no position is given.
 
     A partition that the given positions lack was added since, and is read from its start.
     """
-    topic, numbers = places[0].topic, sorted({place.partition for place in places})
-    blank = StoredPosition(0, next((one.topic_id for one in given.values()), ""))
-    known = confirmed(caller.admin, topic, {number: given.get(number, blank) for number in numbers}) if given else {}
-    goals = dict.fromkeys(numbers, "earliest" if given else offset) | {number: str(one.offset) for number, one in given.items()}
-    found = _spans(caller, {place: goals[place.partition] for place in places})
-    new = {number: StoredPosition(found[TopicPartition(topic, number)].start) for number in numbers if number not in given}
-    return known | confirmed(caller.admin, topic, new)
+    topic = partitions[0].topic
+    numbers = sorted({tp.partition for tp in partitions})
+    blank = StoredPosition(0, next((position.topic_id for position in positions.values()), ""))
+    resumed = confirmed(caller.admin, topic, {number: positions.get(number, blank) for number in numbers}) if positions else {}
+    goals = dict.fromkeys(numbers, "earliest" if positions else offset) | {
+        number: str(position.offset) for number, position in positions.items()
+    }
+    ranges = _spans(caller, {tp: goals[tp.partition] for tp in partitions})
+    new = {number: StoredPosition(ranges[TopicPartition(topic, number)].start) for number in numbers if number not in positions}
+    return resumed | confirmed(caller.admin, topic, new)
 
 
 def _events(
@@ -206,8 +216,8 @@ def _events(
     The stream ends if the topic gets more partitions, so that the client reconnects. Empty chunks let the server notice a
     disconnect.
     """
-    wanted = {TopicPartition(topic.name, number): one.rest() for number, one in starts.items()}
-    offsets = {number: part_of(number, one.offset, one.epoch) for number, one in starts.items()}
+    wanted = {TopicPartition(topic.name, number): start.rest() for number, start in starts.items()}
+    offsets = {number: part_of(number, start.offset, start.epoch) for number, start in starts.items()}
     head = head_of(starts[min(starts)])
     yield b"id: %s%s\n%s\n" % (head, b",".join(offsets.values()), position)  # for a reconnection before the first record
     checked_s = time.monotonic()
@@ -226,7 +236,8 @@ def _events(
             raise
         yield bytes(chunk)
         if time.monotonic() - checked_s > HEARTBEAT_S:
-            now, checked_s = same_topic(call.caller.admin, topic.name, topic.id), time.monotonic()
+            now = same_topic(call.caller.admin, topic.name, topic.id)
+            checked_s = time.monotonic()
             if len(now.partitions) != len(topic.partitions):
                 return
             yield b":\n\n"
@@ -263,14 +274,16 @@ def _spans(caller: Caller, starts: Mapping[TopicPartition, str]) -> dict[TopicPa
 
     An offset outside the log is refused: the client would miss records.
     """
-    goals = {place: goal(text) for place, text in starts.items()}
-    exact = {place: one.offset for place, one in goals.items() if isinstance(one, Exactly)}
-    for place, log in caller.admin.topics.watermarks(exact).items():
-        if not log.start <= exact[place] <= log.end:
+    goals = {partition: goal(text) for partition, text in starts.items()}
+    exact = {partition: target.offset for partition, target in goals.items() if isinstance(target, Exactly)}
+    for partition, log in caller.admin.topics.watermarks(exact).items():
+        if not log.start <= exact[partition] <= log.end:
             raise Rejected(
-                Code.OUT_OF_RANGE, f"{place} begins at offset {log.start} and ends at {log.end}; not at {exact[place]}"
+                Code.OUT_OF_RANGE, f"{partition} begins at offset {log.start} and ends at {log.end}; not at {exact[partition]}"
             )
-    found = {place: Span(exact[place], max(exact[place], log.end)) for place, log in spans(caller.admin, exact).items()}
-    for one in {goals[place] for place in goals.keys() - exact.keys()}:
-        found |= spans(caller.admin, [place for place in goals if goals[place] == one], one)
-    return found
+    ranges = {
+        partition: Span(exact[partition], max(exact[partition], log.end)) for partition, log in spans(caller.admin, exact).items()
+    }
+    for shared_goal in {goals[partition] for partition in goals.keys() - exact.keys()}:
+        ranges |= spans(caller.admin, [partition for partition in goals if goals[partition] == shared_goal], shared_goal)
+    return ranges

@@ -45,7 +45,8 @@ async def produce_body(
 
     Content-Type becomes the record's header `content-type`. The headers `ce-*` make the record a CloudEvent.
     """
-    caller, body = caller_of(request), bytes(request.state.body)
+    caller = caller_of(request)
+    body = bytes(request.state.body)
     event_key, headers = await worked(request, lambda: read_event(media_type_of(request), request.headers, body))
     value = None if headers and not body else body  # an event in binary mode without data is a tombstone
     if "content-type" in request.headers:
@@ -73,21 +74,22 @@ def _parameters(request: Request, name: str) -> list[bytes]:
     """Return the raw bytes of each query parameter with this name. The framework would replace bytes that are not UTF-8."""
     query: str = request.scope["query_string"].decode("latin-1")
     pairs = parse_qsl(query, keep_blank_values=True, encoding="latin-1")
-    return [value.encode("latin-1") for one, value in pairs if one == name]
+    return [value.encode("latin-1") for key, value in pairs if key == name]
 
 
-def _header(given: bytes) -> tuple[str, bytes]:
+def _header(parameter: bytes) -> tuple[str, bytes]:
     """Parse NAME=VALUE into a record header."""
-    name, sign, value = given.partition(b"=")
+    name, sign, value = parameter.partition(b"=")
     if name and sign and 0 not in name:
         with contextlib.suppress(UnicodeDecodeError):
             return name.decode(), value
-    raise Rejected(400, f"header is {given.decode(errors='replace')!r}; expected NAME=VALUE, with a name in UTF-8")
+    raise Rejected(400, f"header is {parameter.decode(errors='replace')!r}; expected NAME=VALUE, with a name in UTF-8")
 
 
-def _checked_key(given: str, target: Target) -> bytes:
+def _checked_key(header: str, target: Target) -> bytes:
     """Return the Idempotency-Key as bytes, after checking its length and that the topic drops duplicates."""
-    key, name = unquoted(given).encode("latin-1"), target.topic.name
+    key = unquoted(header).encode("latin-1")
+    name = target.topic.name
     if not 0 < len(key) <= KEY_LENGTH_MAX:
         raise Rejected(400, f"Idempotency-Key has {len(key)} bytes; allowed are 1 to {KEY_LENGTH_MAX}")
     if target.settings is None:

@@ -54,7 +54,7 @@ def list_brokers(request: Request) -> Response:
 
 @router.get("/topics", **described(list[str]))
 def list_topics(request: Request) -> Response:
-    return respond(request, [name for name, one in caller_of(request).admin.topics.all().items() if not one.is_internal])
+    return respond(request, [name for name, topic in caller_of(request).admin.topics.all().items() if not topic.is_internal])
 
 
 @router.get("/topics/{topic}", **described(Topic))
@@ -71,17 +71,17 @@ def list_partitions(request: Request, topic: str) -> Response:
 
 @router.get("/topics/{topic}/partitions/{partition}", **described(Partition))
 def describe_partition(request: Request, topic: str, partition: int) -> Response:
-    found = caller_of(request).topic(topic)
-    return respond(request, _partition(found.partitions[place_in(found, partition).partition]))
+    metadata = caller_of(request).topic(topic)
+    return respond(request, _partition(metadata.partitions[place_in(metadata, partition).partition]))
 
 
 @router.get("/topics/{topic}/partitions/{partition}/offsets", **described(Offsets))
 def describe_offsets(request: Request, topic: str, partition: int) -> Response:
     caller = caller_of(request)
-    place = place_in(caller.topic(topic), partition)
-    return respond(request, Offsets(*caller.admin.topics.watermarks([place])[place]))
+    tp = place_in(caller.topic(topic), partition)
+    return respond(request, Offsets(*caller.admin.topics.watermarks([tp])[tp]))
 
 
-def _partition(one: metadata.Partition) -> Partition:
-    replicas = [Replica(node, node == one.leader, node in one.in_sync) for node in one.replicas]
-    return Partition(one.number, -1 if one.leader is None else one.leader, replicas)
+def _partition(partition: metadata.Partition) -> Partition:
+    replicas = [Replica(node, node == partition.leader, node in partition.in_sync) for node in partition.replicas]
+    return Partition(partition.number, -1 if partition.leader is None else partition.leader, replicas)

@@ -41,7 +41,7 @@ class Entry:
         """Return whether the entry allows this address and port. A GUARDED address needs an entry no wider than its range."""
         if self.port not in (None, port):
             return False
-        least_prefix = next((one.prefixlen for one in GUARDED if address in one), 0)
+        least_prefix = next((guarded.prefixlen for guarded in GUARDED if address in guarded), 0)
         if self.network is None:
             return not least_prefix and _is_public(address)
         return address in self.network and self.network.prefixlen >= least_prefix
@@ -64,13 +64,13 @@ class AllowList:
         address = ip_address(resolved)
         if isinstance(address, IPv6Address):
             address = address.ipv4_mapped or address
-        judged = [address, *_wrapped(address)]
-        if any(one in network for one in judged for network in NEVER):
+        addresses = [address, *_embedded_ipv4(address)]
+        if any(candidate in network for candidate in addresses for network in NEVER):
             return None
-        return address if all(any(entry.covers(one, port) for entry in self._entries) for one in judged) else None
+        return address if all(any(entry.covers(candidate, port) for entry in self._entries) for candidate in addresses) else None
 
 
-def _wrapped(address: Address) -> list[IPv4Address]:
+def _embedded_ipv4(address: Address) -> list[IPv4Address]:
     """Return the IPv4 addresses that an IPv6 address embeds, as in NAT64, 6to4 or Teredo."""
     if isinstance(address, IPv4Address) or address.is_loopback:
         return []
@@ -88,13 +88,14 @@ def _entry(text: str) -> Entry:
     expected = f"expected is {PUBLIC}, an address or a network, with a port or without: 10.2.0.0/16, [::1]:8080, {PUBLIC}:443"
     if (match := ENTRY.fullmatch(text)) is None:
         raise InvalidInput(f"an entry of the allow-list is empty; {expected}")
-    place, port = match["six"] or match["four"] or match["bare"], match["port6"] or match["port4"]
+    host = match["six"] or match["four"] or match["bare"]
+    port = match["port6"] or match["port4"]
     if port is not None and not 0 < int(port) < 65_536:
         raise InvalidInput(f"the port of {text!r} is not between 1 and 65535")
-    if place.lower() == "localhost":
+    if host.lower() == "localhost":
         address = f"127.0.0.1:{port}" if port else "127.0.0.1"
         raise InvalidInput(f"the allow-list takes addresses, not host names: write {address} instead of {text}")
     try:
-        return Entry(None if place == PUBLIC else ip_network(place), None if port is None else int(port))
+        return Entry(None if host == PUBLIC else ip_network(host), None if port is None else int(port))
     except ValueError as error:
         raise InvalidInput(f"{error}; {expected}") from None

@@ -50,8 +50,12 @@ class Delivery:
     def __init__(
         self, admin: Admin, subscription: Subscription, secrets: Secrets, receiver: Receiver, reports: Reports, metrics: Metrics
     ) -> None:
-        self.subscription, self.secrets = subscription, secrets
-        self._admin, self._receiver, self._reports, self._metrics = admin, receiver, reports, metrics
+        self.subscription = subscription
+        self.secrets = secrets
+        self._admin = admin
+        self._receiver = receiver
+        self._reports = reports
+        self._metrics = metrics
         self.outages = Outages()
         self._threads = ThreadPoolExecutor(THREADS_MAX, "push")
         self._flow = Flow(subscription.concurrency_max)
@@ -74,7 +78,9 @@ class Delivery:
 
         Without another confirmation it stops then, because the subscription may have been paused or deleted.
         """
-        self.subscription, self.secrets, self._confirmed_until = subscription, secrets, until
+        self.subscription = subscription
+        self.secrets = secrets
+        self._confirmed_until = until
         if self._expiry is not None:
             self._expiry.cancel()
         self._expiry = self._loop.call_at(until, self._on_expiry)
@@ -104,7 +110,7 @@ class Delivery:
                 else:
                     pause_s, self._unreachable_since, self._flow = RETRY_S, None, Flow(self.subscription.concurrency_max)
                     self.outages.on_connected(time.time())
-                    await self._take_part()
+                    await self._run_as_member()
         finally:
             self._receiver.close()
             self._threads.shutdown(wait=False)
@@ -141,12 +147,12 @@ class Delivery:
             return False
         return group is not None and bool(group.members)
 
-    async def _take_part(self) -> None:
+    async def _run_as_member(self) -> None:
         """Join the group and deliver records until the delivery stops or the receiver stays unreachable; then leave."""
         member = Member(self._admin, self.subscription.name, self.subscription.topic)
         async with asyncio.TaskGroup() as self._tasks:
             probing = self._tasks.create_task(self._keep_probing())
-            while not self._is_stopped and not self._is_cut_off:
+            while not self._is_stopped and not self._is_unreachable_too_long:
                 try:
                     interval_s = await self.in_thread(member.heartbeat)
                     if bool(self._feeds) or await self.in_thread(self._is_still_running):
@@ -168,11 +174,11 @@ class Delivery:
         This is checked after joining. Before that, the group may have been deleted, and a new one would begin at the topic's
         start.
         """
-        found = find_subscription(self._admin, self.subscription.name)
-        return found is not None and (found.id, found.state) == (self.subscription.id, RUNNING)
+        current = find_subscription(self._admin, self.subscription.name)
+        return current is not None and (current.id, current.state) == (self.subscription.id, RUNNING)
 
     @property
-    def _is_cut_off(self) -> bool:
+    def _is_unreachable_too_long(self) -> bool:
         """Whether the receiver has been unreachable for longer than UNREACHABLE_S."""
         return self._unreachable_since is not None and self._loop.time() - self._unreachable_since > UNREACHABLE_S
 
@@ -188,9 +194,9 @@ class Delivery:
         self._origins = origins if origins.forks else self._origins
         assigned = await self.in_thread(member.partitions)
         led: dict[str, list[int]] = {}
-        for place, leader in topic.leaders().items():
-            if leader in metadata.brokers and place.partition in assigned:
-                led.setdefault(metadata.brokers[leader].address, []).append(place.partition)
+        for tp, leader in topic.leaders().items():
+            if leader in metadata.brokers and tp.partition in assigned:
+                led.setdefault(metadata.brokers[leader].address, []).append(tp.partition)
         for address in led.keys() - self._feeds.keys():
             self._feeds[address] = Feed(self, partial(Session, member, address, topic.id), self._holdings)
             tasks.create_task(self._feeds[address].run())
@@ -205,7 +211,8 @@ class Delivery:
                 late.cancel()
         while self._feeds:
             self._feeds.popitem()[1].close()
-        self._waiting, self._holdings = Waiting(), defaultdict(Holding)
+        self._waiting = Waiting()
+        self._holdings = defaultdict(Holding)
 
     async def _wait(self, seconds: float) -> None:
         with contextlib.suppress(TimeoutError):
@@ -277,7 +284,8 @@ class Delivery:
 
     async def _send(self, feed: Feed, locked: Locked) -> None:
         """Post one record to the receiver, and accept, release, reject or requeue it according to the result."""
-        began_at, wall_s = self._loop.time(), time.time()
+        began_at = self._loop.time()
+        wall_s = time.time()
         message = message_of(self.subscription, locked, self.secrets.valid_at(wall_s), wall_s, self._origins)
         if message.header_bytes > HEADER_BYTES_MAX:
             self._fail(locked, f"its key and headers need {message.header_bytes} bytes; allowed are {HEADER_BYTES_MAX}")
@@ -303,7 +311,9 @@ class Delivery:
             self._on_response(feed, locked, response, began_at)
 
     def _on_response(self, feed: Feed, locked: Locked, response: Response, began_at: float) -> None:
-        status, duration_s, wall_s = response.status, self._loop.time() - began_at, time.time()
+        status = response.status
+        duration_s = self._loop.time() - began_at
+        wall_s = time.time()
         self._metrics.on_response(
             self.subscription.name, status, duration_s=duration_s, age_s=wall_s - locked.record.timestamp / 1000
         )

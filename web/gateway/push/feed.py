@@ -37,7 +37,9 @@ class Feed:
     """
 
     def __init__(self, consumer: Consumer, connect: Callable[[], Session], holdings: Mapping[int, Holding]) -> None:
-        self._consumer, self._connect, self._holdings = consumer, connect, holdings
+        self._consumer = consumer
+        self._connect = connect
+        self._holdings = holdings
         self._led: dict[int, Holding] = {}
         self._changed = asyncio.Event()
         self._is_closed = False
@@ -90,22 +92,22 @@ class Feed:
             elif answer is None or self._is_busy:
                 await self._wait(0 if answer and answer.locked else BUSY_WAIT_S if self._led else IDLE_WAIT_S)
         for _ in range(LAST_EXCHANGES):
-            if any(one.settled for one in self._led.values()):
+            if any(holding.settled for holding in self._led.values()):
                 await self._exchange(session)
 
     @property
     def _is_busy(self) -> bool:
-        return any(one.held or one.is_in_doubt for one in self._led.values())
+        return any(holding.held or holding.is_in_doubt for holding in self._led.values())
 
     async def _exchange(self, session: Session) -> Answer | None:
         """Send due acknowledgments and fetch records in one request. Return None if there is nothing to send or fetch."""
         now = asyncio.get_running_loop().time()
-        sent = {number: due for number, one in self._led.items() if session.is_open and (due := one.due(now))}
-        certain = [number for number, one in self._led.items() if not one.is_in_doubt]
+        sent = {number: due for number, holding in self._led.items() if session.is_open and (due := holding.due(now))}
+        certain = [number for number, holding in self._led.items() if not holding.is_in_doubt]
         wanted = self._room() if certain else 0
         if not wanted and not sent and session.is_open:
             return None
-        acknowledgments = {place: kind for due in sent.values() for place, kind in due.items()}
+        acknowledgments = {position: kind for due in sent.values() for position, kind in due.items()}
         wait_s = IDLE_WAIT_S if wanted and not self._is_busy else 0.0
         work = partial(session.exchange, certain, acknowledgments, records_max=wanted, wait_s=wait_s)
         answer = await self._consumer.in_thread(work)
@@ -115,10 +117,10 @@ class Feed:
 
     def _room(self) -> int:
         """Return how many records may be fetched now, within the demand and the memory limits."""
-        held = [locked for one in self._led.values() for locked in one.held.values()]
-        if self._is_closed or sum(one.size for one in held) >= HELD_BYTES_MAX:
+        held_records = [locked for holding in self._led.values() for locked in holding.held.values()]
+        if self._is_closed or sum(record.size for record in held_records) >= HELD_BYTES_MAX:
             return 0
-        return max(0, min(self._consumer.demand(self), HELD_MAX - len(held)))
+        return max(0, min(self._consumer.demand(self), HELD_MAX - len(held_records)))
 
     def _conclude(self, sent: Mapping[int, Acknowledgments], answer: Answer, now: float) -> None:
         """Apply the node's response to the acknowledgments that were sent.
@@ -126,19 +128,20 @@ class Feed:
         If a partition has moved, its new feed resends them.
         """
         for number in (sent.keys() | answer.errors.keys()) & self._led.keys():
-            holding, error = self._led[number], answer.errors.get(number)
+            holding = self._led[number]
+            error = answer.errors.get(number)
             if error is not None and not (holding.is_in_doubt and error.code is ErrorCode.invalid_record_state):
                 self._consumer.on_cluster_error(error)
             holding.on_answer(sent.get(number, {}), None if error is None else error.code, now, answer.lock_s)
 
     def _take(self, answer: Answer, now: float) -> None:
         """Add the fetched records to their holdings, and pass them to the consumer with any postponed ones."""
-        new = [one for one in answer.locked if self._holdings[one.place.partition].add(one, now, answer.lock_s)]
-        for place, acknowledgment in answer.settled.items():
-            self._holdings[place.partition].settled[place] = acknowledgment
-        for number in {one.place.partition for one in new} - self._led.keys():
+        new = [locked for locked in answer.locked if self._holdings[locked.place.partition].add(locked, now, answer.lock_s)]
+        for position, acknowledgment in answer.settled.items():
+            self._holdings[position.partition].settled[position] = acknowledgment
+        for number in {locked.place.partition for locked in new} - self._led.keys():
             self._holdings[number].doubt()
-        self._consumer.on_locked(self, [locked for one in self._led.values() for locked in one.resume()] + new)
+        self._consumer.on_locked(self, [locked for holding in self._led.values() for locked in holding.resume()] + new)
 
     async def _wait(self, seconds: float) -> None:
         """Wait up to `seconds` for a change, such as a settled record, and then GATHER_S more: each exchange costs a write."""

@@ -39,7 +39,9 @@ class Flow:
         self._has_met_overload = False
         self._reduced_at = float("-inf")  # when the limit was last halved
         self._pause_s = 0.0
-        self._second, self._finished, self._finished_before = 0, 0, 0
+        self._second = 0
+        self._finished = 0
+        self._finished_before = 0
         self._tolerance = float(TOLERATED_MAX)  # how many more records may fail before failures count as an overload
         self._blamed: deque[RecordPosition] = deque(maxlen=BLAMED_MAX)  # records whose failures do not count as an overload
         self._has_just_failed = False
@@ -77,23 +79,25 @@ class Flow:
         if self._tolerance < 1 or self._is_slow:
             return 0
         slow = [locked for locked, began_at in islice(self._open.items(), TOLERATED_MAX) if now - began_at > SLOW_S]
-        return min(len(slow), int(self._tolerance) + sum(one.is_retry for one in slow))
+        return min(len(slow), int(self._tolerance) + sum(locked.is_retry for locked in slow))
 
     def stock(self, now: float) -> int:
         """Return how many records should be queued: about one second's worth, so that other gateways get the rest."""
-        self._turn(now)
+        self._roll_second(now)
         if now < self.paused_until:
             return int(self.paused_until - now <= PAUSE_MAX_S)  # a new record must be here when the pause ends
         return min(STOCK_MAX, max(self.limit, self._finished, self._finished_before))
 
     def on_finished(self, now: float) -> None:
         """Count a record that was delivered or filtered out, to measure the throughput."""
-        self._turn(now)
+        self._roll_second(now)
         self._finished += 1
 
     def on_success(self, duration_s: float = 0.0) -> None:
         """Raise the limit after a successful request. It doubles with each round until the first overload, then grows by one."""
-        self._pause_s, self._has_just_failed, self._is_slow = 0.0, False, duration_s > SLOW_S
+        self._pause_s = 0.0
+        self._has_just_failed = False
+        self._is_slow = duration_s > SLOW_S
         self._tolerance = min(TOLERATED_MAX, self._tolerance + TOLERATED_PER_SUCCESS)
         self._limit = min(self.limit_max, self._limit + (1 / self._limit if self._has_met_overload else 1))
 
@@ -121,14 +125,17 @@ class Flow:
         if began_at >= self._reduced_at:
             if self.limit == 1:
                 self._pause_s = min(PAUSE_MAX_S, max(PAUSE_MIN_S, 2 * self._pause_s))
-            self._limit, self._reduced_at, self._has_met_overload = max(1.0, self.limit / 2), now, True
+            self._limit = max(1.0, self.limit / 2)
+            self._reduced_at = now
+            self._has_met_overload = True
         self.paused_until = max(self.paused_until, now + max(self._pause_s, retry_after_s))
 
-    def _turn(self, now: float) -> None:
+    def _roll_second(self, now: float) -> None:
         """Start a new count of finished records if a new second has begun."""
         if (second := int(now)) != self._second:
             self._finished_before = self._finished if second == self._second + 1 else 0
-            self._second, self._finished = second, 0
+            self._second = second
+            self._finished = 0
 
 
 def retry_after_s(header: str, wall_s: float) -> float:

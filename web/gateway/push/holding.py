@@ -53,7 +53,8 @@ class Holding:
         """Remove and return the postponed records, unless the locks are still in doubt."""
         if self.is_in_doubt:
             return []
-        postponed, self._postponed = self._postponed, []
+        postponed = self._postponed
+        self._postponed = []
         return postponed
 
     def settle(self, locked: Locked, acknowledgment: Acknowledgment) -> None:
@@ -85,9 +86,9 @@ class Holding:
             self.doubt()
             self._rests_until = now + REST_S if rests else 0.0
             return
-        ended = [place for place, kind in sent.items() if kind is not Acknowledgment.RENEW]
-        for place in ended:
-            self.settled.pop(place, None)
+        ended = [position for position, kind in sent.items() if kind is not Acknowledgment.RENEW]
+        for position in ended:
+            self.settled.pop(position, None)
         if renews := len(ended) < len(sent):
             self._renew_at = now + lock_s / RENEWALS_PER_LOCK
         if self.is_in_doubt:

@@ -48,7 +48,8 @@ def message_of(
     """Build the signed HTTP request that delivers a record."""
     record, (partition, offset) = locked.record, locked.place
     topic_id = subscription.topic_id if origins is None else origins.of(subscription.topic_id, locked.place)
-    message_id, body = webhook_id(subscription.name, topic_id, locked.place, record, secrets), record.value or b""
+    message_id = webhook_id(subscription.name, topic_id, locked.place, record, secrets)
+    body = record.value or b""
     signed = f"{message_id}.{int(wall_s)}.".encode() + body
     headers = [
         ("webhook-id", message_id),
@@ -71,13 +72,13 @@ def _headers_of(record: Record, content_type: str) -> Iterator[Header]:
     """Convert the record's headers to HTTP headers."""
     is_event = any(name == "ce_specversion" for name, _ in record.headers)
     single = {} if is_event else {"content-type": content_type}  # in an event it is an attribute, which must not be invented
-    for name, given in record.headers:
-        value = given or b""
+    for name, raw_value in record.headers:
+        value = raw_value or b""
         if is_event and name == "ce_datacontenttype":  # the binding for HTTP has it only as Content-Type
             if MEDIA_TYPE.fullmatch(value):
                 single.setdefault("content-type", value.decode())
         elif is_event and (attribute := ATTRIBUTE.fullmatch(name)):
-            single |= {} if given is None else {f"ce-{attribute[1]}": quote(value, UNESCAPED)}
+            single |= {} if raw_value is None else {f"ce-{attribute[1]}": quote(value, UNESCAPED)}
         elif (name.lower() == "content-type" and MEDIA_TYPE.fullmatch(value)) or (
             name == "traceparent" and TRACE_PARENT.fullmatch(value)
         ):

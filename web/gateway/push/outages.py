@@ -53,4 +53,5 @@ class Outages:
         return self._present
 
     def _on_failure(self, of: str, now: float) -> None:
-        self._present, self._failed_at = self._present or Outage(int(now * 1000), of), now
+        self._present = self._present or Outage(int(now * 1000), of)
+        self._failed_at = now

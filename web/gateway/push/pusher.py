@@ -57,9 +57,11 @@ class Pusher:
     ) -> None:
         self.metrics = Metrics()
         self._admin = Admin(servers, client_id=CLIENT_ID, timeout_s=REQUEST_S)
-        self._allowed, self._resolve, self._poll_s = allow_list, resolve, poll_s
+        self._allowed = allow_list
+        self._resolve = resolve
+        self._poll_s = poll_s
         self._running: dict[str, Running] = {}
-        self._complaints: set[str] = set()
+        self._warnings: set[str] = set()
         self._stopping = threading.Event()
         self._ended: Future[None] = Future()
         self._thread = threading.Thread(target=self._main, name="pusher", daemon=True)
@@ -95,7 +97,7 @@ class Pusher:
     async def _run(self) -> None:
         await asyncio.gather(self._keep_polling(), self._keep_reporting())  # slow writes must not delay a confirmation
         if self._running:
-            await asyncio.wait([one.task for one in self._running.values()])
+            await asyncio.wait([running.task for running in self._running.values()])
         await self._store_reports()
 
     async def _keep_polling(self) -> None:
@@ -108,8 +110,8 @@ class Pusher:
                 with contextlib.suppress(AdminError):
                     await asyncio.to_thread(self._admin.transport.prefer_another_contact)
             await asyncio.to_thread(self._stopping.wait, self._poll_s * max(1, len(wanted or ()) / POLLED_MAX))
-        for one in self._running.values():
-            one.delivery.stop()
+        for running in self._running.values():
+            running.delivery.stop()
 
     async def _keep_reporting(self) -> None:
         while not await asyncio.to_thread(self._stopping.wait, self._poll_s):
@@ -122,22 +124,24 @@ class Pusher:
         After None, the deliveries continue until their last confirmation expires.
         """
         try:
-            found, errors = read_subscriptions(self._admin, subscription_names(self._admin))
-            wanted, more = read_with_secrets(self._admin, [name for name, one in found.items() if one.state == RUNNING])
+            subscriptions, errors = read_subscriptions(self._admin, subscription_names(self._admin))
+            wanted, more = read_with_secrets(
+                self._admin, [name for name, subscription in subscriptions.items() if subscription.state == RUNNING]
+            )
         except AdminError as error:
-            self._complain({f"the subscriptions cannot be read: {error}"})
+            self._log_new_warnings({f"the subscriptions cannot be read: {error}"})
             return None
         errors |= more
-        self._complain({f"subscription {name} cannot be read: {error}" for name, error in errors.items()})
+        self._log_new_warnings({f"subscription {name} cannot be read: {error}" for name, error in errors.items()})
         if any(error.is_retriable for error in errors.values()):
             return None
-        return {name: one for name, one in wanted.items() if one[0].state == RUNNING}
+        return {name: entry for name, entry in wanted.items() if entry[0].state == RUNNING}
 
-    def _complain(self, complaints: set[str]) -> None:
+    def _log_new_warnings(self, complaints: set[str]) -> None:
         """Log the warnings that the previous poll did not have."""
-        for new in sorted(complaints - self._complaints):
+        for new in sorted(complaints - self._warnings):
             log.warning("%s", new)
-        self._complaints = complaints
+        self._warnings = complaints
 
     def _adjust(self, wanted: Wanted, until: float) -> None:
         """Start, confirm and stop deliveries so that they match the wanted subscriptions."""
@@ -148,7 +152,8 @@ class Pusher:
                 delivery.stop()
         for name in wanted.keys() - self._running.keys():
             subscription, secrets = wanted[name]
-            receiver, reports = Receiver(subscription.url, self._allowed, self._resolve), Reports()
+            receiver = Receiver(subscription.url, self._allowed, self._resolve)
+            reports = Reports()
             delivery = Delivery(self._admin, subscription, secrets, receiver, reports, self.metrics)
             self.metrics.add(name)
             delivery.confirm(subscription, secrets, until=until)

@@ -45,7 +45,7 @@ class Response(NamedTuple):
 
 
 def resolve_by_system(host: str) -> list[str]:
-    return [str(found[4][0]) for found in socket.getaddrinfo(host, None, type=socket.SOCK_STREAM)]
+    return [str(info[4][0]) for info in socket.getaddrinfo(host, None, type=socket.SOCK_STREAM)]
 
 
 class CountingReader(asyncio.StreamReader):
@@ -93,9 +93,12 @@ class Receiver:
     def __init__(self, url: str, allowed: AllowList, resolve: Resolver) -> None:
         parts = urlsplit(url)
         self._uses_tls = parts.scheme == "https"
-        self._host, self._port = parts.hostname or "", parts.port or (443 if self._uses_tls else 80)
-        self._authority, self._target = parts.netloc, (parts.path or "/") + (f"?{parts.query}" if parts.query else "")
-        self._allowed, self._resolve = allowed, resolve
+        self._host = parts.hostname or ""
+        self._port = parts.port or (443 if self._uses_tls else 80)
+        self._authority = parts.netloc
+        self._target = (parts.path or "/") + (f"?{parts.query}" if parts.query else "")
+        self._allowed = allowed
+        self._resolve = resolve
         self._lookups = ThreadPoolExecutor(2, "push-resolver")  # its own, so that a name that hangs delays no other
         self._idle: dict[Line, asyncio.TimerHandle] = {}
 
@@ -146,8 +149,9 @@ class Receiver:
         return Response(head.status_code, dict(head.headers).get(b"retry-after", b"").decode("latin-1"))
 
     async def _connect(self) -> Line:
-        loop, resolved = asyncio.get_running_loop(), await self._addresses()
-        permitted = dict.fromkeys(filter(None, (self._allowed.permitted(one, self._port) for one in resolved)))
+        loop = asyncio.get_running_loop()
+        resolved = await self._addresses()
+        permitted = dict.fromkeys(filter(None, (self._allowed.permitted(candidate, self._port) for candidate in resolved)))
         reason = "it has no address that --push-allow of the gateway permits"
         tls, name = (_tls_context(), self._host.rstrip(".")) if self._uses_tls else (None, None)
         for address in list(permitted)[:ADDRESSES_MAX]:

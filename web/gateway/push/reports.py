@@ -48,5 +48,6 @@ class Reports:
         is_new_trouble = now > self._due_at + INTERVAL_MAX_S
         self._interval_s = INTERVAL_MIN_S if is_new_trouble else min(INTERVAL_MAX_S, 2 * self._interval_s)
         self._due_at = now + self._interval_s
-        report, self._newest = self._newest, None
+        report = self._newest
+        self._newest = None
         return report

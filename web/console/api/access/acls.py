@@ -134,7 +134,7 @@ class Revocation(Body):
 @router.get("/acls")
 def list_acls(viewer: Viewing) -> Rules:
     """List all ACLs, and say whether the cluster enforces them."""
-    return viewer.cache("acls", lambda found: len(found.acls) / LISTED_PER_S, lambda: _rules(viewer))
+    return viewer.cache("acls", lambda rules: len(rules.acls) / LISTED_PER_S, lambda: _rules(viewer))
 
 
 @router.post("/acls/preview")
@@ -156,10 +156,10 @@ def create_acls(viewer: Viewing, grant: Grant) -> GrantPlan:
 @router.post("/acls/delete")
 def delete_acls(viewer: Viewing, revocation: Revocation) -> list[ShownRule]:
     """Delete exactly these ACLs, or none if one of them does not exist."""
-    held = {_rule(acl): acl for acl in viewer.admin.acls.describe()}
-    if missing := [rule for rule in revocation.acls if rule not in held]:
+    existing = {_rule(acl): acl for acl in viewer.admin.acls.describe()}
+    if missing := [rule for rule in revocation.acls if rule not in existing]:
         raise NotFound(f"{len(missing)} of these ACLs do not exist, such as one of {missing[0].principal}; none was deleted")
-    chosen = list(dict.fromkeys(held[rule] for rule in revocation.acls))
+    chosen = list(dict.fromkeys(existing[rule] for rule in revocation.acls))
     viewer.admin.acls.delete(chosen)
     return [_shown(acl) for acl in chosen]
 
@@ -176,7 +176,8 @@ def explain(
     """Say whether a user may do something, and which ACL decides; without a host, from an address that no ACL names."""
     if host not in ("", WILDCARD) and (problem := spelling.of_address(host)):
         raise InvalidInput(problem)
-    who, resource = principal(user), _resource(resource_type, resource_name)
+    who = principal(user)
+    resource = _resource(resource_type, resource_name)
     decision, reason = explain_access(viewer.admin, (who, host or UNNAMED_HOST, _operation(operation), *resource))
     about = viewer.admin.acls.describe(AclFilter(resource[0], PatternType.MATCH, resource[1]))
     others = [_shown(acl) for acl in about if acl.principal in (who, principal(WILDCARD)) and acl != decision.acl]
@@ -186,14 +187,14 @@ def explain(
 def _rules(viewer: Viewer) -> Rules:
     operations = {word: sorted(map(word_of, OPERATIONS[kind])) for word, kind in TYPES.items()}
     try:
-        found = viewer.admin.acls.describe()
+        acls = viewer.admin.acls.describe()
     except AdminError as error:
         if error.code is not ErrorCode.security_disabled:
             raise
         return Rules(False, None, [], operations)
     policy = viewer.cache("access policy", POLICY_AGE_S, lambda: read_policy(viewer.admin))
     shown = Policy(policy.is_enforced, sorted(policy.super_users - {""}), policy.allow_without_acl) if policy else None
-    return Rules(True, shown, [_shown(acl) for acl in sorted(found, key=lambda acl: (acl.principal, acl))], operations)
+    return Rules(True, shown, [_shown(acl) for acl in sorted(acls, key=lambda acl: (acl.principal, acl))], operations)
 
 
 def _wanted(grant: Grant) -> list[Acl]:
@@ -209,7 +210,7 @@ def _wanted(grant: Grant) -> list[Acl]:
 
 def _actions(grant: Grant) -> list[tuple[Operation, Resource]]:
     """Return each pair of an operation and a resource that the grant covers."""
-    resources = [_resource(one.type, one.name) for one in grant.resources]
+    resources = [_resource(resource.type, resource.name) for resource in grant.resources]
     if (grant.role is None) is not bool(grant.operations):
         raise InvalidInput("name either operations or a role")
     if grant.role is None:
@@ -221,8 +222,8 @@ def _actions(grant: Grant) -> list[tuple[Operation, Resource]]:
 
 
 def _plan(viewer: Viewer, wanted: list[Acl]) -> GrantPlan:
-    held = set(viewer.admin.acls.describe(AclFilter(principal=wanted[0].principal)))
-    new, existing = ([_shown(acl) for acl in wanted if (acl in held) is is_held] for is_held in (False, True))
+    stored = set(viewer.admin.acls.describe(AclFilter(principal=wanted[0].principal)))
+    new, existing = ([_shown(acl) for acl in wanted if (acl in stored) is is_held] for is_held in (False, True))
     return GrantPlan(new, existing, without_effect(wanted, read_policy(viewer.admin)))
 
 

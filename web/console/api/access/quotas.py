@@ -52,13 +52,14 @@ class NewQuota(QuotaPlace):
 @router.get("/quotas")
 def list_quotas(viewer: Viewing) -> list[Quota]:
     """List all quotas."""
-    return [Quota(dict(one.entity), one.key, _text(one.value)) for one in viewer.admin.quotas.describe()]
+    return [Quota(dict(quota.entity), quota.key, _text(quota.value)) for quota in viewer.admin.quotas.describe()]
 
 
 @router.put("/quota")
 def set_quota(viewer: Viewing, wanted: NewQuota) -> Quota:
     """Set one quota of an entity."""
-    entity, value = wanted.written, value_of(wanted.key, wanted.value)
+    entity = wanted.written
+    value = value_of(wanted.key, wanted.value)
     if "ip" in entity and len(entity) > 1:
         raise InvalidInput("an address has quotas of its own: name it without a user and a client id")
     if not 0 < value < math.inf:
@@ -73,7 +74,7 @@ def set_quota(viewer: Viewing, wanted: NewQuota) -> Quota:
 @router.post("/quota/delete")
 def delete_quota(viewer: Viewing, place: QuotaPlace) -> None:
     """Delete one quota of an entity, which is named as in the list."""
-    if place.key not in {one.key for one in viewer.admin.quotas.describe(place.written, strict=True)}:
+    if place.key not in {quota.key for quota in viewer.admin.quotas.describe(place.written, strict=True)}:
         raise NotFound(f"this entity has no quota {place.key!r}")
     viewer.admin.quotas.alter(place.written, {place.key: None})
 

@@ -16,7 +16,7 @@ def for_page(problem: str) -> str:
 
 
 def _replaced(problem: str, option: str, field: str) -> str:
-    return re.sub(f"({QUOTED})|{option}", lambda found: found[1] or field, problem)
+    return re.sub(f"({QUOTED})|{option}", lambda match: match[1] or field, problem)
 
 
 def refuse(problem: str | None) -> None:

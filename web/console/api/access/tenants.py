@@ -60,7 +60,7 @@ class TenantChange(TenantValues):
 @router.get("/tenants")
 def list_tenants(viewer: Viewing) -> list[TenantRow]:
     """List the tenants, and what they use."""
-    return [_row(one) for one in viewer.admin.tenants.all()] if viewer.is_quorumlog() else []
+    return [_row(tenant) for tenant in viewer.admin.tenants.all()] if viewer.is_quorumlog() else []
 
 
 @router.post("/tenants")
@@ -83,6 +83,8 @@ def delete_tenant(viewer: Viewing, name: Annotated[str, Query(min_length=1)]) ->
     viewer.admin.tenants.delete(name)
 
 
-def _row(one: Tenant) -> TenantRow:
-    used = (None, None, None) if one.usage is None else (one.usage.topics, one.usage.partitions, one.usage.stored_bytes)
-    return TenantRow(one.name, one.prefix, one.users, one.limits, one.defaults, *used)
+def _row(tenant: Tenant) -> TenantRow:
+    used = (
+        (None, None, None) if tenant.usage is None else (tenant.usage.topics, tenant.usage.partitions, tenant.usage.stored_bytes)
+    )
+    return TenantRow(tenant.name, tenant.prefix, tenant.users, tenant.limits, tenant.defaults, *used)

@@ -142,11 +142,11 @@ class ShareDeliveries:
 def list_groups(viewer: Viewing) -> list[GroupRow]:
     """List the consumer groups with their lag."""
     rows = []
-    for one, positions in all_groups(viewer)[0]:
+    for summary, positions in all_groups(viewer)[0]:
         topics = sorted({position.topic for position in positions})
-        trend = [point.value for point in viewer.history.of_group(one.group)[-TREND_POINTS:]]
+        trend = [point.value for point in viewer.history.of_group(summary.group)[-TREND_POINTS:]]
         is_partial = any(position.lag is None for position in positions)
-        rows.append(GroupRow(one.group, one.type, one.state, one.members, topics, one.lag, is_partial, trend))
+        rows.append(GroupRow(summary.group, summary.type, summary.state, summary.members, topics, summary.lag, is_partial, trend))
     return rows
 
 
@@ -156,12 +156,12 @@ def list_waiting_times(viewer: Viewing) -> list[GroupWaiting]:
 
     def read() -> list[GroupWaiting]:
         (groups, logs), deadline_s = all_groups(viewer), time.monotonic() + TIMING_MAX_S
-        found = []
-        for one, positions in sorted(groups, key=lambda group: -group[0].lag)[:TIMED_MAX]:
-            if one.lag and time.monotonic() < deadline_s:
+        waiting_groups = []
+        for summary, positions in sorted(groups, key=lambda group: -group[0].lag)[:TIMED_MAX]:
+            if summary.lag and time.monotonic() < deadline_s:
                 written_ms = first_unread(viewer.servers, unread_offsets(positions, logs))
-                found.append(GroupWaiting(one.group, waiting_s(positions, written_ms, time.time())))
-        return found
+                waiting_groups.append(GroupWaiting(summary.group, waiting_s(positions, written_ms, time.time())))
+        return waiting_groups
 
     return viewer.cache("waiting groups", TIMED_S, read)
 
@@ -169,24 +169,26 @@ def list_waiting_times(viewer: Viewing) -> list[GroupWaiting]:
 @router.get("/group")
 def describe_group(viewer: Viewing, name: Name) -> GroupDetails:
     """Describe a group: its members, its position in each partition, and its lag over time."""
-    found, logs = one_group(viewer, name)
+    group, logs = one_group(viewer, name)
 
-    def position(one: PartitionLag) -> GroupPosition:
+    def position(row: PartitionLag) -> GroupPosition:
         return GroupPosition(
-            one.topic, one.partition, one.member, logs.starts.get(one.place), one.committed, one.log_end, one.lag
+            row.topic, row.partition, row.member, logs.starts.get(row.place), row.committed, row.log_end, row.lag
         )
 
     return GroupDetails(
         name=name,
-        type=found.type,
-        state=found.state,
-        assignor=found.assignor,
-        coordinator=found.coordinator,
-        lag=found.lag,
+        type=group.type,
+        state=group.state,
+        assignor=group.assignor,
+        coordinator=group.coordinator,
+        lag=group.lag,
         lags=viewer.history.of_group(name),
         lags_s=viewer.history.seconds_of_group(name),
-        members=[GroupMember(one.member, one.instance, one.client, one.host, one.assigned) for one in found.members],
-        partitions=[position(one) for one in found.partitions],
+        members=[
+            GroupMember(member.member, member.instance, member.client, member.host, member.assigned) for member in group.members
+        ],
+        partitions=[position(row) for row in group.partitions],
     )
 
 
@@ -196,18 +198,18 @@ def describe_deliveries(viewer: Viewing, name: Name) -> list[ShareDeliveries]:
     return [
         ShareDeliveries(
             *(
-                one.topic,
-                one.partition,
-                one.in_flight,
-                one.backing_off,
-                one.waiting_for_key,
-                one.archiving,
-                one.failed,
-                one.expired,
+                delivery.topic,
+                delivery.partition,
+                delivery.in_flight,
+                delivery.backing_off,
+                delivery.waiting_for_key,
+                delivery.archiving,
+                delivery.failed,
+                delivery.expired,
             ),
-            *((one.oldest_lock.age_s, one.oldest_lock.member) if one.oldest_lock else (None, None)),
+            *((delivery.oldest_lock.age_s, delivery.oldest_lock.member) if delivery.oldest_lock else (None, None)),
         )
-        for one in viewer.cache(("deliveries", name), DELIVERIES_S, lambda: viewer.admin.shares.deliveries(name))
+        for delivery in viewer.cache(("deliveries", name), DELIVERIES_S, lambda: viewer.admin.shares.deliveries(name))
     ]
 
 
@@ -219,25 +221,25 @@ def explain(viewer: Viewing, name: Name) -> GroupExplanation:
     age_s = max(EXPLAINED_S, 2 * len(now.partitions) / PARTITIONS_PER_S)
     explanation = viewer.cache(key, age_s, lambda: explain_group(viewer.admin, name))
     group = explanation.group
-    rows = {one.place: one for one in group.partitions}
+    rows = {row.place: row for row in group.partitions}
 
     def finding(reason: Finding) -> GroupFinding:
-        worst = sorted((rows[place] for place in reason.partitions if place in rows), key=lambda one: -(one.lag or 0))[
-            :PICTURED_MAX
-        ]
+        worst = sorted(
+            (rows[partition] for partition in reason.partitions if partition in rows), key=lambda row: -(row.lag or 0)
+        )[:PICTURED_MAX]
         partitions = [
             FoundPosition(
-                *(one.topic, one.partition, one.member, one.log_start, one.committed, one.log_end, one.lag),
-                *(one.stable_end, one.waiting_s, one.last_commit_s),
+                *(row.topic, row.partition, row.member, row.log_start, row.committed, row.log_end, row.lag),
+                *(row.stable_end, row.waiting_s, row.last_commit_s),
             )
-            for one in worst
+            for row in worst
         ]
         return GroupFinding(**shown_fields(reason), partition_count=len(reason.partitions), partitions=partitions)
 
-    waiting = [one.waiting_s for one in group.partitions if one.lag and one.waiting_s is not None]
-    commits = [one.last_commit_s for one in group.partitions if one.last_commit_s is not None]
+    waiting = [row.waiting_s for row in group.partitions if row.lag and row.waiting_s is not None]
+    commits = [row.last_commit_s for row in group.partitions if row.last_commit_s is not None]
     waiting_s = max(waiting, default=None) if group.lag else 0.0
-    return GroupExplanation([finding(one) for one in explanation.reasons], waiting_s, min(commits, default=None))
+    return GroupExplanation([finding(reason) for reason in explanation.reasons], waiting_s, min(commits, default=None))
 
 
 @router.delete("/group")

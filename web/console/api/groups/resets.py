@@ -75,28 +75,35 @@ class ResetPreview:
 @changes_nothing
 def preview_reset(viewer: Viewing, name: Name, body: ResetWish) -> ResetPreview:
     """Compute the offsets that a reset would give to a group that has no members."""
-    admin, wanted = viewer.admin, goal(body.to)
+    admin = viewer.admin
+    wanted = goal(body.to)
     if not admin.groups.require_idle(name):
         raise admin.groups.not_found(name)
     committed = offsets_of(admin, name)
-    places = places_to_reset(admin, [(one.topic, one.partitions) for one in body.targets], committed)
-    if not places:
+    partitions = places_to_reset(admin, [(target.topic, target.partitions) for target in body.targets], committed)
+    if not partitions:
         raise InvalidInput(f"group {name!r} has committed no offsets; choose a topic")
-    logs = logs_to_reset(admin, places)
-    new = plan_reset(admin, wanted, places, committed, round(time.time() * 1000), logs)
-    moves = [new[place] - min(max(committed.get(place, 0), logs.starts[place]), logs.ends[place]) for place in places]
+    logs = logs_to_reset(admin, partitions)
+    new = plan_reset(admin, wanted, partitions, committed, round(time.time() * 1000), logs)
+    moves = [
+        new[partition] - min(max(committed.get(partition, 0), logs.starts[partition]), logs.ends[partition])
+        for partition in partitions
+    ]
     return ResetPreview(
-        [PlannedOffset(*place, logs.starts[place], logs.ends[place], committed.get(place), new[place]) for place in places],
-        repeated=-sum(one for one in moves if one < 0),
-        skipped=sum(one for one in moves if one > 0),
+        [
+            PlannedOffset(*partition, logs.starts[partition], logs.ends[partition], committed.get(partition), new[partition])
+            for partition in partitions
+        ],
+        repeated=-sum(move for move in moves if move < 0),
+        skipped=sum(move for move in moves if move > 0),
     )
 
 
 @router.post("/group/reset")
 def reset_group(viewer: Viewing, name: Name, reset: Reset) -> None:
     """Commit the offsets of a preview, unless the group has committed others since, or a log lacks them now."""
-    rows = {TopicPartition(one.topic, one.partition): one for one in reset.offsets}
+    rows = {TopicPartition(row.topic, row.partition): row for row in reset.offsets}
     if len(rows) < len(reset.offsets):
         raise InvalidInput("a partition is named twice")
-    before = {place: one.committed for place, one in rows.items() if one.committed is not None}
-    apply_reset(viewer.admin, name, {place: one.new for place, one in rows.items()}, before)
+    before = {partition: row.committed for partition, row in rows.items() if row.committed is not None}
+    apply_reset(viewer.admin, name, {partition: row.new for partition, row in rows.items()}, before)

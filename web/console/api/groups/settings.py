@@ -26,7 +26,8 @@ class GroupSettingPreview:
 @changes_nothing
 def preview_group_setting(viewer: Viewing, name: Name, wanted: GroupSetting) -> GroupSettingPreview:
     """Show the old and the new value. A change that the cluster would refuse is an error."""
-    configs, group = viewer.admin.configs, Resource.group(name)
+    configs = viewer.admin.configs
+    group = Resource.group(name)
     configs.alter(group, {wanted.setting: wanted.value}, validate_only=True)
     return GroupSettingPreview(values_of(configs.describe(group)).get(wanted.setting), wanted.value)
 

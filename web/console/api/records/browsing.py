@@ -84,8 +84,10 @@ def record_topics(viewer: Viewing) -> list[RecordTopic]:
 def record_logs(viewer: Viewing, topic: Name, partition: Number | None = None) -> RecordLogs:
     """Count the offsets that can be read in a topic, or in one of its partitions."""
     logs = logs_of(viewer, Source(topic=topic, partition=partition))
-    found = logs.spans.values()
-    count, start, end = sum(one.count for one in found), min(one.start for one in found), max(one.end for one in found)
+    ranges = logs.spans.values()
+    count = sum(span.count for span in ranges)
+    start = min(span.start for span in ranges)
+    end = max(span.end for span in ranges)
     described = viewer.admin.topics.describe(topic)
     return RecordLogs(len(described.partitions), count, start, end, logs.notes, described.is_internal)
 
@@ -94,20 +96,26 @@ def record_logs(viewer: Viewing, topic: Name, partition: Number | None = None) -
 @changes_nothing
 def record_page(viewer: Viewing, request: PageRequest) -> RecordPage:
     """Read a page of committed records. The partitions are merged by time, and long keys and values are truncated."""
-    logs, decoder = logs_of(viewer, request), request.decoder(viewer)
+    logs = logs_of(viewer, request)
+    decoder = request.decoder(viewer)
     wanted = onward(viewer, logs.spans, request.position, request.cursor, is_backward=request.is_backward)
     with reader_of(viewer) as reader:
         page = find_page(reader, wanted, request.count, is_backward=request.is_backward)
-        found = {(partition_of(one), one.offset()): show(one, decoder, columns=request.columns) for one in page.read(reader)}
-    has_newer = any(span.end < logs.spans[place].end for place, span in page.spans.items())
+        records = {
+            (partition_of(message), message.offset()): show(message, decoder, columns=request.columns)
+            for message in page.read(reader)
+        }
+    has_newer = any(span.end < logs.spans[partition].end for partition, span in page.spans.items())
     unmoved = logs.unmoved(request.cursor, is_backward=request.is_backward)
     return RecordPage(
-        [found[one] for one in page.order if one in found],  # retention or compaction may have removed one meanwhile
+        [
+            records[position] for position in page.order if position in records
+        ],  # retention or compaction may have removed one meanwhile
         older=starts_of(page.spans) + unmoved,
         newer=ends_of(page.spans) + unmoved,
-        has_older=any(span.start > logs.spans[place].start for place, span in page.spans.items()),
+        has_older=any(span.start > logs.spans[partition].start for partition, span in page.spans.items()),
         has_newer=has_newer,
-        notes=[*logs.notes, *notes_of(decoder), *(() if has_newer else _hidden(viewer, logs.spans))],
+        notes=[*logs.notes, *notes_of(decoder), *(() if has_newer else _open_transaction_notes(viewer, logs.spans))],
     )
 
 
@@ -142,25 +150,25 @@ def record_bytes(
 
 
 def _read(viewer: Viewer, topic: str, partition: int, offset: int) -> Message:
-    ((place, log),) = spans(viewer.admin, viewer.admin.topics.describe(topic).places([partition])).items()
+    ((tp, log),) = spans(viewer.admin, viewer.admin.topics.describe(topic).places([partition])).items()
     if not log.start <= offset < log.end:
         has = f"its committed offsets are {log.start} to {log.end - 1}" if log.count else "it has no committed records"
         raise NotFound(f"{topic}-{partition} has no offset {offset}: {has}")
     with reader_of(viewer) as reader:
-        for message in reader.read({place: Span(offset, offset + 1)}, QUIET_S):
+        for message in reader.read({tp: Span(offset, offset + 1)}, QUIET_S):
             return message
     raise NotFound(
         f"{topic}-{partition} has no record at offset {offset}: it may be a marker, or a compacted, aborted or delayed record"
     )
 
 
-def _hidden(viewer: Viewer, logs: Spans) -> list[str]:
+def _open_transaction_notes(viewer: Viewer, logs: Spans) -> list[str]:
     """Return a note on how many offsets an open transaction hides, if any.
 
     The end is requested before the last stable offset, so that new records do not look like an open transaction.
     """
     ends, _ = partly(lambda: viewer.admin.topics.offsets(logs, LATEST))
-    later = [place for place, end in ends.items() if (end or 0) > logs[place].end]
+    later = [partition for partition, end in ends.items() if (end or 0) > logs[partition].end]
     stable, _ = partly(lambda: viewer.admin.topics.offsets(later, LATEST, committed=True))
-    count = sum(max(0, (ends[place] or 0) - (end or 0)) for place, end in stable.items())
+    count = sum(max(0, (ends[partition] or 0) - (end or 0)) for partition, end in stable.items())
     return [f"an open transaction hides the last {amount(count, 'offset')} until it ends"] if count else []

@@ -31,23 +31,29 @@ class ExportRequest(Ranged):
 @router.get("/records/export", response_class=StreamingResponse)
 def export_records(viewer: Viewing, request: Annotated[ExportRequest, Query()]) -> StreamingResponse:
     """Download the matching committed records as a file. After an error, its last line says so and the connection breaks."""
-    decoder, wanted, is_csv = request.decoder(viewer), request.spans(viewer), request.format == "csv"
+    decoder = request.decoder(viewer)
+    wanted = request.spans(viewer)
+    is_csv = request.format == "csv"
     accepts = request.accepts(decoder)
 
     def chunks() -> Generator[bytes, None, None]:
-        held, last_s, has_begun = bytearray(csv_head() if is_csv else b""), time.monotonic(), False
+        buffer = bytearray(csv_head() if is_csv else b"")
+        last_s = time.monotonic()
+        has_begun = False
         try:
             with gapless_reader_of(viewer, request.topic) as reader:
                 search = Search(reader, wanted, accepts, lambda message: message)
-                for found in all_matches(search, decoder, is_filtered=accepts is not None):
-                    held += csv_rows(found, decoder) if is_csv else json_lines(found)
-                    if len(held) >= CHUNK_BYTES or time.monotonic() - last_s >= CHUNK_S:
-                        yield bytes(held)
-                        held, last_s, has_begun = bytearray(), time.monotonic(), True
+                for matches in all_matches(search, decoder, is_filtered=accepts is not None):
+                    buffer += csv_rows(matches, decoder) if is_csv else json_lines(matches)
+                    if len(buffer) >= CHUNK_BYTES or time.monotonic() - last_s >= CHUNK_S:
+                        yield bytes(buffer)
+                        buffer = bytearray()
+                        last_s = time.monotonic()
+                        has_begun = True
         except AdminError:
             if has_begun:  # for a client that keeps what it has received; `quorumlog produce` refuses this line
                 yield b"INCOMPLETE: the export has failed\n"
             raise
-        yield bytes(held)
+        yield bytes(buffer)
 
     return streamed_bytes(viewer, chunks(), MEDIA_TYPES[request.format], f"{request.topic}.{request.format}")

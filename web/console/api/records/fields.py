@@ -25,7 +25,7 @@ def _field(members: Mapping[str, Raw], path: str) -> bytes | None:
 def _members(text: bytes | Raw) -> Mapping[str, Raw]:
     """Return the members of a JSON object, or the items of an array by index. Empty for anything else."""
     try:
-        found = CONTAINER.decode(text)
+        container = CONTAINER.decode(text)
     except (msgspec.DecodeError, UnicodeError, RecursionError):
         return {}
-    return found if isinstance(found, dict) else {str(index): one for index, one in enumerate(found)}
+    return container if isinstance(container, dict) else {str(index): item for index, item in enumerate(container)}

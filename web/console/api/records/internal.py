@@ -28,28 +28,28 @@ def internal_json(topic: str, key: bytes, value: bytes | None) -> tuple[bytes, b
         raise ValueError(str(error)) from None
     if record is None:
         raise ValueError("this version does not know the type of the record")
-    content = _plain(record)
+    content = _jsonable(record)
     named = {"type": type(record).__name__} | {name: content.pop(name) for name in KEY_FIELDS if name in content}
     if len(content) == 1 and isinstance(only := next(iter(content.values())), dict):
         content = only
     return json.dumps(named, ensure_ascii=False).encode(), json.dumps(content, ensure_ascii=False).encode()
 
 
-def _plain(value: Any, name: str = "") -> Any:
+def _jsonable(value: Any, name: str = "") -> Any:
     """Convert a decoded record, or its field `name`, to values that JSON can represent."""
     if is_dataclass(value):
-        value = {one.name: getattr(value, one.name) for one in fields(value)}
+        value = {field.name: getattr(value, field.name) for field in fields(value)}
     elif isinstance(value, msgspec.Struct):
         value = msgspec.structs.asdict(value)
     match value:
         case Mapping():
-            return {str(key): _plain(one, key) for key, one in value.items()}
+            return {str(key): _jsonable(item, key) for key, item in value.items()}
         case Message():
             return MessageToDict(value, preserving_proto_field_name=True)
         case Enum() | TopicPartition() | UUID():
             return value.name if isinstance(value, Enum) else str(value)
         case bytes():
-            return (name == "assignment" and _plain(assigned_in(value))) or value.hex()
+            return (name == "assignment" and _jsonable(assigned_in(value))) or value.hex()
         case list() | tuple() | frozenset():
-            return [_plain(one) for one in (sorted(value) if isinstance(value, frozenset) else value)]
+            return [_jsonable(item) for item in (sorted(value) if isinstance(value, frozenset) else value)]
     return value

@@ -77,27 +77,32 @@ class TailProgress:
 @changes_nothing
 def search_records(viewer: Viewing, request: SearchRequest) -> StreamingResponse:
     """Search committed records; a line of JSON with the progress comes several times a second, until the client disconnects."""
-    decoder, logs, is_backward = request.decoder(viewer), logs_of(viewer, request), request.is_backward
+    decoder = request.decoder(viewer)
+    logs = logs_of(viewer, request)
+    is_backward = request.is_backward
     accepts = request.accepts(decoder)
     wanted = onward(viewer, logs.spans, request.position, request.cursor, is_backward=is_backward)
     unmoved = logs.unmoved(request.cursor, is_backward=is_backward)
 
     def lines() -> Generator[SearchProgress, None, None]:
         def line(*, is_over: bool = False) -> SearchProgress:
-            cursor, notes = (ends_of if is_backward else starts_of)(search.rest) + unmoved, [*logs.notes, *notes_of(decoder)]
-            seconds, is_complete = time.monotonic() - started_s, is_over and search.done == search.total and not logs.missing
-            return SearchProgress(found, search.done, search.total, search.bytes, seconds, cursor, is_over, is_complete, notes)
+            cursor = (ends_of if is_backward else starts_of)(search.rest) + unmoved
+            notes = [*logs.notes, *notes_of(decoder)]
+            seconds = time.monotonic() - started_s
+            is_complete = is_over and search.done == search.total and not logs.missing
+            return SearchProgress(matches, search.done, search.total, search.bytes, seconds, cursor, is_over, is_complete, notes)
 
-        found: list[ShownRecord] = []
+        matches: list[ShownRecord] = []
         started_s = last_s = time.monotonic()
         with reader_of(viewer) as reader:
             search = Search(reader, wanted, accepts, partial(show, decoder=decoder, columns=request.columns))
             yield line()
-            for some in (search.backward if is_backward else search.forward)(request.matches_max):
-                found = found + some
+            for batch in (search.backward if is_backward else search.forward)(request.matches_max):
+                matches = matches + batch
                 if time.monotonic() - last_s >= LINE_S:
                     yield line()
-                    found, last_s = [], time.monotonic()
+                    matches = []
+                    last_s = time.monotonic()
             yield line(is_over=True)
 
     return streamed(viewer, lines())
@@ -107,21 +112,25 @@ def search_records(viewer: Viewing, request: SearchRequest) -> StreamingResponse
 @changes_nothing
 def tail_records(viewer: Viewing, request: TailRequest) -> StreamingResponse:
     """Follow new records as lines of JSON; of more than 200 matches for one line, the older ones are only counted."""
-    decoder, logs = request.decoder(viewer), logs_of(viewer, request)
+    decoder = request.decoder(viewer)
+    logs = logs_of(viewer, request)
     accepts = request.accepts(decoder)
-    starts = {place: log.end for place, log in logs.spans.items()}
-    wanted = {place: Span(start, ENDLESS) for place, start in (starts | dict.fromkeys(logs.missing, END)).items()}
+    starts = {partition: log.end for partition, log in logs.spans.items()}
+    wanted = {partition: Span(start, ENDLESS) for partition, start in (starts | dict.fromkeys(logs.missing, END)).items()}
 
     def lines() -> Generator[TailProgress, None, None]:
         newest = deque[Message](maxlen=TAIL_RECORDS_MAX)
-        read, unsent, last_s = 0, 0, 0.0
+        read = 0
+        unsent = 0
+        last_s = 0.0
         with reader_of(viewer, TAIL) as reader:
             for batch in reader.batches(wanted, None):
                 newest += (matches := batch if accepts is None else list(filter(accepts, batch)))
-                read, unsent = read + len(batch), unsent + len(matches)
+                read = read + len(batch)
+                unsent = unsent + len(matches)
                 if time.monotonic() - last_s >= LINE_S:
                     unsent -= len(newest)
-                    records = [show(one, decoder, columns=request.columns) for one in newest]
+                    records = [show(message, decoder, columns=request.columns) for message in newest]
                     yield TailProgress(records, read, unsent, notes_of(decoder))
                     newest.clear()
                     last_s = time.monotonic()

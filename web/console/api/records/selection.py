@@ -85,11 +85,11 @@ class Ranged(Filtered):
     end: GoalText = ""
 
     def spans(self, viewer: Viewer) -> Spans:
-        places = viewer.admin.topics.describe(self.topic).places(() if self.partition is None else [self.partition])
+        partitions = viewer.admin.topics.describe(self.topic).places(() if self.partition is None else [self.partition])
         goals = goal_of(self.start, EARLIEST), goal_of(self.end, LATEST)
-        for one in goals:
-            _refuse_unix_time(one, lambda: spans(viewer.admin, places))
-        return spans(viewer.admin, places, *goals)
+        for bound in goals:
+            _refuse_unix_time(bound, lambda: spans(viewer.admin, partitions))
+        return spans(viewer.admin, partitions, *goals)
 
 
 @dataclass(frozen=True, slots=True)
@@ -101,7 +101,7 @@ class Logs:
 
     @property
     def notes(self) -> list[str]:
-        numbers = some_of([place.partition for place in self.missing])
+        numbers = some_of([tp.partition for tp in self.missing])
         return [f"the records of these partitions are missing, because no leader responds: {numbers}"] if numbers else []
 
     def unmoved(self, cursor: str, *, is_backward: bool) -> str:
@@ -109,24 +109,25 @@ class Logs:
 
         Each keeps its offset, so that it is read when it has a leader again.
         """
-        offsets, default = _offsets(cursor), OFFSET_MAX if is_backward and not cursor else 0
-        return "".join(f",{place.partition}:{offsets.get(place.partition, default)}" for place in self.missing)
+        offsets = _offsets(cursor)
+        default = OFFSET_MAX if is_backward and not cursor else 0
+        return "".join(f",{tp.partition}:{offsets.get(tp.partition, default)}" for tp in self.missing)
 
 
 def logs_of(viewer: Viewer, source: Source) -> Logs:
     """Read the committed offset ranges of the source's partitions. Raises AdminError if none responds."""
     topic = viewer.admin.topics.describe(source.topic)
-    places = topic.places(() if source.partition is None else [source.partition])
-    leaderless = {one.number for one in topic.partitions if one.leader is None}
-    if not (led := [place for place in places if place.partition not in leaderless]):
-        raise Unavailable(f"{places[0] if len(places) == 1 else f'each partition of {source.topic}'} is without a leader")
+    partitions = topic.places(() if source.partition is None else [source.partition])
+    leaderless = {partition.number for partition in topic.partitions if partition.leader is None}
+    if not (led := [tp for tp in partitions if tp.partition not in leaderless]):
+        raise Unavailable(f"{partitions[0] if len(partitions) == 1 else f'each partition of {source.topic}'} is without a leader")
     try:
-        found = spans(viewer.admin, led)
+        ranges = spans(viewer.admin, led)
     except PartialFailure as failure:
         if not failure.results or not all(error.is_retriable for error in failure.errors.values()):
             raise
-        found = {place: Span(*marks) for place, marks in failure.results.items()}
-    return Logs(found, [place for place in places if place not in found])
+        ranges = {tp: Span(*marks) for tp, marks in failure.results.items()}
+    return Logs(ranges, [tp for tp in partitions if tp not in ranges])
 
 
 def onward(viewer: Viewer, logs: Spans, position: str, cursor: str, *, is_backward: bool) -> Spans:
@@ -147,32 +148,32 @@ def onward(viewer: Viewer, logs: Spans, position: str, cursor: str, *, is_backwa
 
 def before(logs: Spans, cursor: str) -> Spans:
     """Return each log's range before the cursor. It is empty for a partition that the cursor lacks, which is newer."""
-    return {place: Span(logs[place].start, offset) for place, offset in _within(logs, cursor).items()}
+    return {partition: Span(logs[partition].start, offset) for partition, offset in _within(logs, cursor).items()}
 
 
 def after(logs: Spans, cursor: str) -> Spans:
     """Return each log's range from the cursor to its end."""
-    return {place: Span(offset, logs[place].end) for place, offset in _within(logs, cursor).items()}
+    return {partition: Span(offset, logs[partition].end) for partition, offset in _within(logs, cursor).items()}
 
 
 def _within(logs: Spans, cursor: str) -> dict[TopicPartition, int]:
     """Return the cursor's offset for each partition, clamped to the log's range."""
     offsets = _offsets(cursor)
-    return {place: max(log.start, min(log.end, offsets.get(place.partition, 0))) for place, log in logs.items()}
+    return {tp: max(log.start, min(log.end, offsets.get(tp.partition, 0))) for tp, log in logs.items()}
 
 
 def _offsets(cursor: str) -> dict[int, int]:
-    return {int(number): int(offset) for number, offset in (one.split(":") for one in cursor.split(",") if one)}
+    return {int(number): int(offset) for number, offset in (entry.split(":") for entry in cursor.split(",") if entry)}
 
 
 def starts_of(some: Spans) -> str:
     """Return a cursor with the start offset of each range."""
-    return ",".join(f"{place.partition}:{span.start}" for place, span in some.items())
+    return ",".join(f"{tp.partition}:{span.start}" for tp, span in some.items())
 
 
 def ends_of(some: Spans) -> str:
     """Return a cursor with the end offset of each range."""
-    return ",".join(f"{place.partition}:{span.end}" for place, span in some.items())
+    return ",".join(f"{tp.partition}:{span.end}" for tp, span in some.items())
 
 
 def goal_of(position: str, default: Goal) -> Goal:
@@ -185,7 +186,8 @@ def goal_of(position: str, default: Goal) -> Goal:
 def _refuse_unix_time(wanted: Goal, logs: Callable[[], Spans]) -> None:
     """Raise InvalidInput if an offset looks like a Unix time, which would otherwise silently mean the end of the log."""
     number = wanted.offset if isinstance(wanted, Exactly) else 0
-    if (per_second := UNIX_TIME_UNITS.get(len(str(number)))) and number > 2 * max(log.end for log in logs().values()):
+    per_second = UNIX_TIME_UNITS.get(len(str(number)))
+    if per_second and number > 2 * max(log.end for log in logs().values()):
         time = datetime.fromtimestamp(number / per_second, UTC).isoformat(timespec="milliseconds")
         raise InvalidInput(f"the offset {number} is far beyond the end; if it is a Unix time, write {time}")
 

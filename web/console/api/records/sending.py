@@ -108,8 +108,8 @@ class ReplayRequest(Ranged):
         The cursors override the positions: an age or a shift would select other records than in the preview.
         """
         ranged = self.model_copy(update={"start": "" if self.since else self.start, "end": "" if self.until else self.end})
-        found = after(ranged.spans(viewer), self.since) if self.since else ranged.spans(viewer)
-        return before(found, self.until) if self.until else found
+        ranges = after(ranged.spans(viewer), self.since) if self.since else ranged.spans(viewer)
+        return before(ranges, self.until) if self.until else ranges
 
 
 @dataclass(frozen=True, slots=True)
@@ -129,7 +129,7 @@ class ReplayProgress:
 @router.post("/records")
 def produce_record(viewer: Viewing, request: NewRecord) -> Produced:
     """Send one record with acks=all; without `partition`, its key follows the partitioner of the topic's other keys."""
-    headers = [(one.name, _bytes(one.value, "text", "header")) for one in request.headers]
+    headers = [(header.name, _bytes(header.value, "text", "header")) for header in request.headers]
     record = Record(_bytes(request.key, request.key_form, "key"), _bytes(request.value, request.value_form, "value"), headers)
     notes: list[str] = []
     if request.has_schema:
@@ -137,20 +137,25 @@ def produce_record(viewer: Viewing, request: NewRecord) -> Produced:
     receipts = send_one(
         viewer.admin, Sending(request.topic, request.partition, timeout_s=PRODUCE_TIMEOUT_S), record, notes.append
     )
-    return Produced([StoredAt(one.partition, -1 if one.offset is None else one.offset) for one in receipts], notes)
+    return Produced(
+        [StoredAt(receipt.partition, -1 if receipt.offset is None else receipt.offset) for receipt in receipts], notes
+    )
 
 
 @router.post("/records/count")
 @changes_nothing
 def count_records(viewer: Viewing, request: CountRequest) -> Counted:
     """Count the matching records for at most two seconds, as the preview of an export or a replay."""
-    decoder, wanted, first = request.decoder(viewer), request.spans(viewer), list[ShownRecord]()
-    accepts, notes = request.accepts(decoder), _warnings(viewer, request.topic, request.target)
+    decoder = request.decoder(viewer)
+    wanted = request.spans(viewer)
+    first = list[ShownRecord]()
+    accepts = request.accepts(decoder)
+    notes = _warnings(viewer, request.topic, request.target)
     deadline_s = time.monotonic() + PREVIEW_S
     with reader_of(viewer) as reader:
         search = Search(reader, wanted, accepts, lambda message: message)
-        for found in search.forward():
-            first += [show(one, decoder) for one in found[: PREVIEW_RECORDS - len(first)]]
+        for matches in search.forward():
+            first += [show(message, decoder) for message in matches[: PREVIEW_RECORDS - len(first)]]
             if time.monotonic() > deadline_s:
                 break
     return Counted(
@@ -161,12 +166,15 @@ def count_records(viewer: Viewing, request: CountRequest) -> Counted:
 @router.post("/records/replay", response_model=ReplayProgress, response_description=LINES)
 def replay_records(viewer: Viewing, request: ReplayRequest) -> StreamingResponse:
     """Send the records that match to a topic, byte for byte; it stops when the client disconnects, and what was sent stays."""
-    decoder, wanted = request.decoder(viewer), request.offsets(viewer)
+    decoder = request.decoder(viewer)
+    wanted = request.offsets(viewer)
     accepts = request.accepts(decoder)
     viewer.admin.topics.describe(request.target)
 
     def lines() -> Generator[ReplayProgress, None, None]:
-        stored, last_s, notes = 0, 0.0, list[str]()
+        stored = 0
+        last_s = 0.0
+        notes = list[str]()
         with gapless_reader_of(viewer, request.topic) as reader:
             search = Search(reader, wanted, accepts, lambda message: message)
             batches = all_matches(search, decoder, is_filtered=accepts is not None)

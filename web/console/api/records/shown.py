@@ -57,17 +57,17 @@ def show(
     columns: Sequence[str] = (),
 ) -> ShownRecord:
     """Decode and truncate a record for display. Headers whose names `hides` accepts are left out."""
-    found = headers_or_mark(message) or ()
-    if hides is not None and found is not UNREADABLE:
-        found = [one for one in found if not hides(one[0])]
+    raw_headers = headers_or_mark(message) or ()
+    if hides is not None and raw_headers is not UNREADABLE:
+        raw_headers = [header for header in raw_headers if not hides(header[0])]
     headers = [
         ShownHeader(shown(name.encode(), limits.header), None if value is None else shown(value, limits.header))
-        for name, value in (() if found is UNREADABLE else found[: limits.headers])
+        for name, value in (() if raw_headers is UNREADABLE else raw_headers[: limits.headers])
     ]
     key, value = (decoder.shown(message, part, limits.content) for part in (KEY, VALUE))
-    count = None if found is UNREADABLE else len(found)
+    count = None if raw_headers is UNREADABLE else len(raw_headers)
     picked = fields_of(decoder.decoded(message, VALUE), columns) if columns else []
-    fields = [None if one is None else shown(one, limits.content) for one in picked]
+    fields = [None if field is None else shown(field, limits.content) for field in picked]
     return ShownRecord(
         message.partition() or 0, message.offset() or 0, message.timestamp()[1], key, value, headers, count, fields
     )

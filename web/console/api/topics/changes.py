@@ -115,10 +115,12 @@ def list_topic_settings(viewer: Viewing, name: Name) -> list[TopicSetting]:
 
 
 def shown_settings(viewer: Viewing, resource: Resource) -> list[TopicSetting]:
-    found = viewer.cache(("settings", resource), 1.0, lambda: viewer.admin.configs.documented(resource))
+    settings = viewer.cache(("settings", resource), 1.0, lambda: viewer.admin.configs.documented(resource))
     return [
-        TopicSetting(key, one.setting.shown, one.setting.source, one.inherited, one.setting.is_read_only, one.documentation)
-        for key, one in found.items()
+        TopicSetting(
+            key, entry.setting.shown, entry.setting.source, entry.inherited, entry.setting.is_read_only, entry.documentation
+        )
+        for key, entry in settings.items()
     ]
 
 
@@ -126,7 +128,8 @@ def shown_settings(viewer: Viewing, resource: Resource) -> list[TopicSetting]:
 @changes_nothing
 def preview_topic_settings(viewer: Viewing, name: Name, wanted: SettingChanges) -> SettingsPreview:
     """Check changes of the settings of a topic, and say what follows from them."""
-    admin, resource = viewer.admin, Resource.topic(name)
+    admin = viewer.admin
+    resource = Resource.topic(name)
     topic = admin.topics.describe(name)
     admin.configs.alter(resource, wanted.settings, validate_only=True)
     old, new = consequences.before_and_after(admin, name, wanted.settings)
@@ -169,7 +172,7 @@ def preview_topic_removal(viewer: Viewing, name: Name) -> TopicRemoval:
 @router.delete("/topic")
 def delete_topic(viewer: Viewing, name: Name, topic_id: str | None = None) -> None:
     """Delete a topic and all its records; with the id from a preview, only if it is still the same topic."""
-    found = str(viewer.admin.topics.describe(name).id)
-    if topic_id not in (None, found):
+    current_id = str(viewer.admin.topics.describe(name).id)
+    if topic_id not in (None, current_id):
         raise AdminError(f"topic {name!r} was deleted and created again since the preview; nothing was deleted")
     viewer.admin.topics.delete(name)

@@ -40,12 +40,16 @@ class WaitingRecords:
 @router.get("/topic/delays")
 def list_delayed(viewer: Viewing, name: Name) -> WaitingRecords:
     """Count the delayed records that wait in a topic, and list the next hundred."""
-    counts, problem, found = viewer.admin.delays.counts(name), None, []
+    counts = viewer.admin.delays.counts(name)
+    problem = None
+    delayed = []
     try:
-        found = viewer.admin.delays.records(name, limit=SHOWN_MAX)
+        delayed = viewer.admin.delays.records(name, limit=SHOWN_MAX)
     except AdminError as error:
         if not error.is_not_permitted:
             raise
         problem = str(error)
-    records = [WaitingRecord(one.partition, one.offset, one.due_ms, one.id, one.key, one.bytes) for one in found]
-    return WaitingRecords(sum(one.waiting for one in counts), sum(one.bytes for one in counts), records, problem)
+    records = [
+        WaitingRecord(record.partition, record.offset, record.due_ms, record.id, record.key, record.bytes) for record in delayed
+    ]
+    return WaitingRecords(sum(count.waiting for count in counts), sum(count.bytes for count in counts), records, problem)

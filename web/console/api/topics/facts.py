@@ -117,13 +117,14 @@ def list_topic_sizes(viewer: Viewing) -> list[TopicSize]:
     def read() -> list[TopicSize]:
         sizes: defaultdict[TopicPartition, list[int]] = defaultdict(list)
         for directory in viewer.admin.logs.directories():
-            for place, log in directory.logs.items():
-                sizes[place].append(log.size)
-        one, every = Counter[str](), Counter[str]()
-        for place, replicas in sizes.items():
-            one[place.topic] += max(replicas)
-            every[place.topic] += sum(replicas)
-        return [TopicSize(name, one[name], every[name]) for name in topics if name in one]
+            for partition, log in directory.logs.items():
+                sizes[partition].append(log.size)
+        replica_bytes = Counter[str]()
+        every = Counter[str]()
+        for partition, replicas in sizes.items():
+            replica_bytes[partition.topic] += max(replicas)
+            every[partition.topic] += sum(replicas)
+        return [TopicSize(name, replica_bytes[name], every[name]) for name in topics if name in replica_bytes]
 
     return viewer.cache("topic sizes", max_age_s(topics.values()), read)
 
@@ -131,22 +132,23 @@ def list_topic_sizes(viewer: Viewing) -> list[TopicSize]:
 @router.get("/topics/readers")
 def list_topic_readers(viewer: Viewing, name: str | None = None) -> list[TopicReader]:
     """List the groups that read one topic or any, with their lag in it."""
-    found = []
+    readers = []
     for group, positions in all_groups(viewer)[0]:
         by_topic: defaultdict[str, list[PartitionLag]] = defaultdict(list)
-        for one in positions:
-            by_topic[one.topic].append(one)
-        for topic, ones in by_topic.items():
+        for position in positions:
+            by_topic[position.topic].append(position)
+        for topic, topic_positions in by_topic.items():
             if name in (None, topic):
-                members = {one.member for one in ones} - {None}
-                found.append(TopicReader(topic, group.group, group.state, len(members), lag_of(ones)))
-    return found
+                members = {position.member for position in topic_positions} - {None}
+                readers.append(TopicReader(topic, group.group, group.state, len(members), lag_of(topic_positions)))
+    return readers
 
 
 @router.get("/topic")
 def describe_topic(viewer: Viewing, name: Name) -> TopicDetails:
     """Describe a topic, with its rate over time."""
-    topic, points = one_topic(viewer, name), viewer.history.of_topic(name)
+    topic = one_topic(viewer, name)
+    points = viewer.history.of_topic(name)
     return TopicDetails(str(topic.id), _row(topic, viewer.history.topic_rates(), points), points)
 
 
@@ -180,27 +182,31 @@ def _row(topic: Topic, rates: Mapping[str, float], points: Sequence[Point]) -> T
         is_of_cluster=topic.is_of_cluster,
         partitions=len(topic.partitions),
         replication_factor=topic.replication_factor,
-        under_replicated=sum(len(one.in_sync) < len(one.replicas) for one in topic.partitions),
-        leaderless=sum(one.leader is None for one in topic.partitions),
+        under_replicated=sum(len(partition.in_sync) < len(partition.replicas) for partition in topic.partitions),
+        leaderless=sum(partition.leader is None for partition in topic.partitions),
         rate=rates.get(topic.name),
-        trend=[one.value for one in points[-TREND_POINTS:]],
+        trend=[point.value for point in points[-TREND_POINTS:]],
     )
 
 
 def _logs(viewer: Viewing, topic: Topic) -> TopicLogs:
-    places, rates = topic.places(), viewer.history.partition_rates(topic.name)
-    logs, problem = read_logs(viewer.admin, places, {topic.name: topic}), None
+    partitions = topic.places()
+    rates = viewer.history.partition_rates(topic.name)
+    logs = read_logs(viewer.admin, partitions, {topic.name: topic})
+    problem = None
     try:
-        sizes = viewer.admin.logs.sizes(places)
+        sizes = viewer.admin.logs.sizes(partitions)
     except AdminError as error:
-        sizes, problem = {}, str(error)
+        sizes = {}
+        problem = str(error)
 
-    def row(place: TopicPartition) -> PartitionLog:
-        start, end = logs.starts.get(place), logs.ends.get(place)
+    def row(tp: TopicPartition) -> PartitionLog:
+        start = logs.starts.get(tp)
+        end = logs.ends.get(tp)
         records = None if start is None or end is None else end - start
-        size = max(sizes.get(place, {}).values(), default=None)
-        return PartitionLog(place.partition, start, end, records, size, rates.get(place.partition))
+        size = max(sizes.get(tp, {}).values(), default=None)
+        return PartitionLog(tp.partition, start, end, records, size, rates.get(tp.partition))
 
-    rows = [row(place) for place in places]
-    size = None if problem else sum(one.bytes or 0 for one in rows)
-    return TopicLogs(sum(one.records or 0 for one in rows), size, problem, max_age_s([topic]), rows)
+    rows = [row(partition) for partition in partitions]
+    size = None if problem else sum(partition_log.bytes or 0 for partition_log in rows)
+    return TopicLogs(sum(partition_log.records or 0 for partition_log in rows), size, problem, max_age_s([topic]), rows)

@@ -40,7 +40,7 @@ def describe_growth(viewer: Viewing, name: Name) -> TopicGrowth:
     """List the groups that wait for new partitions of a topic."""
     steps = growth.read_steps(viewer.admin, name)
     waiting = viewer.cache(f"growth {name} {steps}", 2.0, lambda: growth.waiting_groups(viewer.admin, name, steps))
-    groups = [WaitingGroup(one.group, one.partitions, one.records) for one in waiting]
+    groups = [WaitingGroup(group.group, group.partitions, group.records) for group in waiting]
     return TopicGrowth(bool(steps) and steps[-1].ends is None, groups)
 
 
@@ -50,8 +50,8 @@ def preview_growth(viewer: Viewing, name: Name, wanted: MorePartitions) -> Topic
     """Check a growth in order, and say what it requires of producers, and which groups will wait."""
     plan = growth.plan_growth(viewer.admin, name, wanted.count)
     groups = [
-        f"Group {one.group} has {counted(one.records, 'record')} to read before it gets all new partitions."
-        for one in plan.groups
+        f"Group {group.group} has {counted(group.records, 'record')} to read before it gets all new partitions."
+        for group in plan.groups
     ]
     return TopicShape(plan.after, None, [plan.producers, FINISH, *groups, *plan.warnings])
 

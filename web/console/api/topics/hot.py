@@ -64,22 +64,26 @@ def examine_spread(
     if not samplings.acquire(timeout=WAIT_S):
         raise Unavailable("the console is reading other samples; try again")
     try:
-        found = examine(viewer.admin, name, start, sample=sample, by_bytes=by == "bytes", by_field=True)
+        report = examine(viewer.admin, name, start, sample=sample, by_bytes=by == "bytes", by_field=True)
     finally:
         samplings.release()
     return Spread(
-        records=found.records,
-        sampled=found.sampled,
-        hot_limit=hot_limit(len(found.partitions)),
+        records=report.records,
+        sampled=report.sampled,
+        hot_limit=hot_limit(len(report.partitions)),
         partitions=[
-            PartitionShare(one.partition, one.records, one.share, one.bytes_share, one.is_hot) for one in found.partitions
+            PartitionShare(partition.partition, partition.records, partition.share, partition.bytes_share, partition.is_hot)
+            for partition in report.partitions
         ],
-        keys=[replace(one, key=_short(one.key), hex=one.hex and _short(one.hex)) for one in found.keys],
-        without_key=found.without_key,
-        verdict=[_short(one, SENTENCE_MAX) for one in found.verdict],
-        fields=[replace(one, field=_short(one.field), heaviest=_short(one.heaviest)) for one in found.fields or ()],
-        proposed=[_short(one) for one in found.proposed or ()],
-        proposal=[_short(one, SENTENCE_MAX) for one in proposal(found)],
+        keys=[replace(key, key=_short(key.key), hex=key.hex and _short(key.hex)) for key in report.keys],
+        without_key=report.without_key,
+        verdict=[_short(sentence, SENTENCE_MAX) for sentence in report.verdict],
+        fields=[
+            replace(candidate, field=_short(candidate.field), heaviest=_short(candidate.heaviest))
+            for candidate in report.fields or ()
+        ],
+        proposed=[_short(field) for field in report.proposed or ()],
+        proposal=[_short(sentence, SENTENCE_MAX) for sentence in proposal(report)],
     )
 
 
