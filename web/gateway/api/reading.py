@@ -192,7 +192,7 @@ def stream_events(
 def _starts(
     caller: Caller, partitions: list[TopicPartition], offset: str, positions: Mapping[int, StoredPosition]
 ) -> dict[int, StoredPosition]:
-    """Return the start position of each partition: the one in `given`, or `offset` if no position is given.
+    """Return the start position of each partition: the one in `positions`, or `offset` if no position is given.
 
     A partition that the given positions lack was added since, and is read from its start.
     """
