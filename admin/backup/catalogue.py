@@ -1,4 +1,4 @@
-"""What a backup contains: its documents, and the state of each topic and partition in it.
+"""The catalogue of a backup: the JSON documents that describe its cluster, topics and partitions.
 
 DIRECTORY/backup.json                       the cluster, groups, rules; the names of the topics
 DIRECTORY/settings.json                     settings of brokers and groups, metadata of offsets, share groups; not in version 0.2

@@ -1,8 +1,8 @@
-"""How a restored topic learns the event ids of its records.
+"""Finds the record from which a restore can turn deduplication on, so that the topic learns its event ids.
 
 A partition learns ids only while deduplication is on, and then it also drops a record whose id it knows. The origin may have an
-id twice: beyond the window, or in transactions. Therefore deduplication is turned on for the longest end of each partition in
-which no id is repeated.
+id twice: beyond the window, or in transactions. Therefore deduplication is turned on for the longest suffix of each partition
+in which no id is repeated.
 """
 
 from collections import OrderedDict

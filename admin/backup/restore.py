@@ -336,7 +336,7 @@ class Restoration:
     def _advice(self, target: Target) -> str:
         """Return advice for the user when the topic to restore already exists.
 
-        Deletion is suggested only for one that has replaced the original.
+        Deletion is suggested only for a topic that has replaced the original.
         """
         name = target.topic.name
         advice = []

@@ -207,8 +207,8 @@ def _without_duplicates(letters: Iterable[Letter], ids: dict[str, Place], notes:
     """Drop the duplicate dead-letter records that a share group has written after a failover.
 
     A record that got the offset of a lost one has the same id, and another leader epoch. A record that fails again after a
-    reset of its group has the same id, and another position id. A position from below level 4 has no id, so its letter counts
-    as new if it follows the note about the earlier one.
+    reset of its group has the same id, and another position id. A position from below level 4 has no id, so its dead-letter
+    record counts as new if it follows the note about the earlier one.
     """
     for letter in letters:
         name = letter.causes.get(SHARE_ID)

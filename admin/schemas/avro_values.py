@@ -34,7 +34,8 @@ def spelled(value: Any) -> str:
 def native(value: Any, schema: Any, names: Names) -> Any:
     """Convert a JSON value to the Python value that fastavro expects for the schema.
 
-    Raises ValueError for a number or string that is invalid for its type. Other mismatches are left for fastavro to report.
+    Raises ValueError for an invalid number or time, and InvalidOperation for an invalid decimal.
+    Other mismatches are left for fastavro to report.
     """
     schema = names.get(schema, schema) if isinstance(schema, str) else schema
     if isinstance(schema, list):
@@ -70,7 +71,7 @@ def _refuse_number_as_decimal(value: Any, schemas: list[Any], names: Names) -> N
 
 
 def _from_text(value: str, kind: str, logical: str | None) -> Any:
-    """Convert a JSON string to the decimal, time or bytes that its Avro type requires. Raises ValueError."""
+    """Convert a JSON string to the decimal, time or bytes that its Avro type requires. Raises as `native` does."""
     match logical:
         case "decimal":
             return Decimal(value)
