@@ -81,8 +81,8 @@ def to_source(letter: Letter) -> Target:
 
 def _own_headers(letter: Letter) -> list[Header]:
     """Return the record's headers without those that describe the cause of its failure."""
-    found = headers_of(letter.record) or ()
-    return [(name, value) for name, value in found if not is_cause(name)]
+    headers = headers_of(letter.record) or ()
+    return [(name, value) for name, value in headers if not is_cause(name)]
 
 
 def in_batches(letters: Iterable[Letter]) -> Iterator[list[Letter]]:

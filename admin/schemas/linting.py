@@ -31,7 +31,7 @@ Found = tuple[str, str, str]  # rule, path in the schema, and message
 
 def lint(directory: Directory, ignored: Collection[str] = ()) -> list[Outcome]:
     """Return an outcome for each schema of a directory: invalid, or valid with the warnings that are not `ignored`."""
-    files = {one.subject: one for one in directory.schemas}
+    files = {file.subject: file for file in directory.schemas}
     return [
         outcome
         if outcome.status == INVALID
