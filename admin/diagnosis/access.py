@@ -37,73 +37,86 @@ def explain_access(admin: Admin, question: Question) -> tuple[Decision, str]:
     Operation.ALL is allowed if each operation is. Raises AdminError.
     """
     user, host, operation, kind, name = question
-    policy, rules = read_policy(admin), cache(admin.acls.describe)
+    policy = read_policy(admin)
+    describe_acls = cache(admin.acls.describe)
     operations = OPERATIONS[kind] if operation is Operation.ALL else (operation,)
     is_checked = policy is not None and policy.is_enforced and user not in policy.super_users
     tenants = _tenants(admin) if is_checked else Tenants(())
-    questions = [(user, host, one, kind, name) for one in operations]
-    answers = [_explained(rules, policy, tenants, one) for one in questions]
+    questions = [(user, host, single_operation, kind, name) for single_operation in operations]
+    answers = [_explained(describe_acls, policy, tenants, single_question) for single_question in questions]
     return next((answer for answer in answers if not answer[0].is_allowed), answers[0])
 
 
 def beyond_tenants(admin: Admin, acls: Iterable[Acl]) -> list[str]:
     """Return warnings about the ACLs that have no effect, because they grant a tenant's user access outside its prefix."""
-    tenants, found = _tenants(admin), []
+    tenants = _tenants(admin)
+    warnings = []
     for acl in acls:
         relation = relation_of(tenants, acl.principal, acl.resource_type, acl.resource_name)
         operation = Operation.READ if acl.operation is Operation.ALL else acl.operation
         if relation is Relation.GUEST and not rules_that_count([acl], relation, operation):
-            found.append(f"{acl.principal} belongs to a tenant: outside its prefix, an ACL only allows it to read named topics")
-    return sorted(set(found))
+            warnings.append(
+                f"{acl.principal} belongs to a tenant: outside its prefix, an ACL only allows it to read named topics"
+            )
+    return sorted(set(warnings))
 
 
 def _tenants(admin: Admin) -> Tenants:
-    return Tenants(Tenant(one.name, one.prefix, tuple(one.users)) for one in admin.tenants.visible())
+    return Tenants(Tenant(tenant.name, tenant.prefix, tuple(tenant.users)) for tenant in admin.tenants.visible())
 
 
-def _among_tenants(about: list[Acl], tenants: Tenants, question: Question) -> tuple[Decision, str] | None:
+def _among_tenants(acls: list[Acl], tenants: Tenants, question: Question) -> tuple[Decision, str] | None:
     """Return the decision and its reason under the rules for tenants, or None if neither user nor resource belongs to one."""
     user, _, operation, kind, name = question
-    relation, own = relation_of(tenants, user, kind, name), tenant_of(tenants, user)
+    relation = relation_of(tenants, user, kind, name)
+    user_tenant = tenant_of(tenants, user)
     if operation is Operation.IDEMPOTENT_WRITE:
-        return None if own is None else (Decision(True), f"{user} may write to the topics of its tenant, which is enough")
+        return None if user_tenant is None else (Decision(True), f"{user} may write to the topics of its tenant, which is enough")
     if relation is Relation.NONE:
         return None
-    decision = decide_among_tenants(about, AccessPolicy(is_enforced=True), question, relation)
+    decision = decide_among_tenants(acls, AccessPolicy(is_enforced=True), question, relation)
     if decision.acl is not None:
         return decision, sentence(decision.acl)
-    if own is None:
+    if user_tenant is None:
         return decision, f"it concerns a tenant, so only an ACL that names {user} would count"
-    return decision, f"{user} belongs to the tenant {own.name}, which has the prefix {own.prefix!r}"
+    return decision, f"{user} belongs to the tenant {user_tenant.name}, which has the prefix {user_tenant.prefix!r}"
 
 
 def _explained(
-    rules: Callable[[AclFilter], list[Acl]], policy: AccessPolicy | None, tenants: Tenants, question: Question
+    describe_acls: Callable[[AclFilter], list[Acl]], policy: AccessPolicy | None, tenants: Tenants, question: Question
 ) -> tuple[Decision, str]:
     """Decide one operation as a node does, and return the decision with its reason.
 
     The ACLs of the resource count, and so does any other permission that implies the operation.
     """
     user, host, operation, kind, name = question
-    assumed, about = policy or AccessPolicy(is_enforced=True), rules(AclFilter(kind, PatternType.MATCH, name))
-    of_tenants = _among_tenants(about, tenants, question)
-    decision = decide(about, assumed, question) if of_tenants is None else of_tenants[0]
+    assumed_policy = policy or AccessPolicy(is_enforced=True)
+    acls = describe_acls(AclFilter(kind, PatternType.MATCH, name))
+    tenant_answer = _among_tenants(acls, tenants, question)
+    decision = decide(acls, assumed_policy, question) if tenant_answer is None else tenant_answer[0]
     if not decision.is_allowed and kind is ResourceType.TOPIC and operation in BY_CLUSTER:
-        other, reason = _explained(rules, policy, tenants, (user, host, operation, ResourceType.CLUSTER, CLUSTER_NAME))
-        if other.is_allowed:
-            return other, f"{reason if other.acl else 'there is no ACL for the cluster'}, {BY_CLUSTER[operation]}"
-    if of_tenants is not None:
-        return of_tenants
+        cluster_decision, reason = _explained(
+            describe_acls, policy, tenants, (user, host, operation, ResourceType.CLUSTER, CLUSTER_NAME)
+        )
+        if cluster_decision.is_allowed:
+            return (
+                cluster_decision,
+                f"{reason if cluster_decision.acl else 'there is no ACL for the cluster'}, {BY_CLUSTER[operation]}",
+            )
+    if tenant_answer is not None:
+        return tenant_answer
     if not decision.is_allowed and operation is Operation.IDEMPOTENT_WRITE:
-        of_topics = rules(AclFilter(ResourceType.TOPIC))
-        if allows_any(of_topics, assumed, user, host, Operation.WRITE):
+        topic_acls = describe_acls(AclFilter(ResourceType.TOPIC))
+        if allows_any(topic_acls, assumed_policy, user, host, Operation.WRITE):
             return Decision(True), f"{user} may write to a topic, which is enough"
-    reason = _reason(decision, policy, user, bool(about))
-    hosts = sorted({acl.host for acl in about} - {WILDCARD}) if host == UNNAMED_HOST else []
-    if others := [
-        one for one in hosts if decide(about, assumed, (user, one, operation, kind, name)).is_allowed is not decision.is_allowed
+    reason = _reason(decision, policy, user, bool(acls))
+    hosts = sorted({acl.host for acl in acls} - {WILDCARD}) if host == UNNAMED_HOST else []
+    if differing_hosts := [
+        address
+        for address in hosts
+        if decide(acls, assumed_policy, (user, address, operation, kind, name)).is_allowed is not decision.is_allowed
     ]:
-        reason += f"; but {'denied' if decision.is_allowed else 'allowed'} from {', '.join(others)}"
+        reason += f"; but {'denied' if decision.is_allowed else 'allowed'} from {', '.join(differing_hosts)}"
     return decision, reason
 
 
@@ -164,9 +177,9 @@ def resource_text(acl: Acl) -> str:
 
 def sentence(acl: Acl) -> str:
     """Describe an ACL in words, such as `User:alice may read topic:orders`."""
-    place = "" if acl.host == WILDCARD else f" from {acl.host}"
+    host_text = "" if acl.host == WILDCARD else f" from {acl.host}"
     is_allowed = acl.permission is Permission.ALLOW
     action = word_of(acl.operation)
     if acl.operation is Operation.ALL:
         action = "do everything with" if is_allowed else "do anything with"
-    return f"{acl.principal} {'may' if is_allowed else 'may not'} {action} {resource_text(acl)}{place}"
+    return f"{acl.principal} {'may' if is_allowed else 'may not'} {action} {resource_text(acl)}{host_text}"

@@ -35,7 +35,7 @@ def write_bundle(servers: Servers, target: BinaryIO) -> list[str]:
     ):
         parts: dict[str, Callable[[], object]] = {
             "versions": lambda: (
-                {one: importlib.metadata.version(one) for one in PACKAGES} | {"python": platform.python_version()}
+                {package: importlib.metadata.version(package) for package in PACKAGES} | {"python": platform.python_version()}
             ),
             "health": lambda: check_health(lenient),
             "status": lambda: read_state(lenient).summary,
@@ -57,10 +57,16 @@ def write_bundle(servers: Servers, target: BinaryIO) -> list[str]:
 
 def _broker_settings(admin: Admin) -> object:
     """Return the settings of each broker that differ from the defaults. Brokers do not send sensitive values."""
-    found = admin.configs.describe_all(map(Resource.broker, admin.metadata(()).brokers))
-    return {node.name: [one.row() for one in ones.values() if one.source != "default"] for node, ones in found.items()}
+    described = admin.configs.describe_all(map(Resource.broker, admin.metadata(()).brokers))
+    return {
+        node.name: [setting.row() for setting in settings.values() if setting.source != "default"]
+        for node, settings in described.items()
+    }
 
 
 def _topic_settings(admin: Admin) -> object:
-    found = admin.configs.describe_all(map(Resource.topic, list(admin.topics.all())[:TOPICS_MAX]))
-    return {topic.name: {one.name: one.shown for one in ones.values() if one.source == "topic"} for topic, ones in found.items()}
+    described = admin.configs.describe_all(map(Resource.topic, list(admin.topics.all())[:TOPICS_MAX]))
+    return {
+        topic.name: {setting.name: setting.shown for setting in settings.values() if setting.source == "topic"}
+        for topic, settings in described.items()
+    }

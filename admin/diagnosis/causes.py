@@ -45,19 +45,21 @@ class Facts:
 
 def causes(facts: Facts) -> list[str]:
     """Return the text of each finding about a partition, the most important first."""
-    return [one.text for one in partition_findings(facts)]
+    return [finding.text for finding in partition_findings(facts)]
 
 
 def partition_findings(facts: Facts) -> list[Finding]:
     """Diagnose a partition's leader, replicas and move, and return the findings, the most important first."""
-    found = [Finding("no_quorum", "error", f"Nothing can change: {facts.complaint}")] if facts.complaint else []
-    found += _no_leader(facts) if facts.leader is None else ()
-    found += [_replica(facts, node) for node in facts.replicas if node not in facts.in_sync]
-    found += [*_move(facts), *_min_in_sync(facts), *_preferred(facts)]
+    findings = [Finding("no_quorum", "error", f"Nothing can change: {facts.complaint}")] if facts.complaint else []
+    findings += _no_leader(facts) if facts.leader is None else ()
+    findings += [_replica(facts, node) for node in facts.replicas if node not in facts.in_sync]
+    findings += [*_move(facts), *_min_in_sync(facts), *_preferred(facts)]
     if facts.leader is not None and set(facts.in_sync) == set(facts.replicas) and not facts.complaint:
-        whole = f"{facts.place} is whole: node {facts.leader} leads, and all replicas ({ids_text(facts.replicas)}) are in sync."
-        found.insert(0, Finding("whole", "ok", whole))
-    return found
+        observed = (
+            f"{facts.place} is whole: node {facts.leader} leads, and all replicas ({ids_text(facts.replicas)}) are in sync."
+        )
+        findings.insert(0, Finding("whole", "ok", observed))
+    return findings
 
 
 def _no_leader(facts: Facts) -> Iterator[Finding]:
@@ -66,15 +68,15 @@ def _no_leader(facts: Facts) -> Iterator[Finding]:
     def no_leader(rest: str, guess: str | None = None) -> Finding:
         return Finding("no_leader", "error", f"{facts.place} has no leader{rest}", guess=guess)
 
-    whole = f"node{'s' * (len(facts.in_sync) != 1)} {ids_text(facts.in_sync)}"
+    in_sync_text = f"node{'s' * (len(facts.in_sync) != 1)} {ids_text(facts.in_sync)}"
     if facts.complaint:
-        yield no_leader(f". With a quorum, one of its in-sync replicas would be elected: {whole}.")
+        yield no_leader(f". With a quorum, one of its in-sync replicas would be elected: {in_sync_text}.")
         return
     if any(facts.nodes.get(node) == "up" for node in facts.in_sync):
-        yield no_leader(f", but an in-sync replica is up: {whole}.", "the controller is about to elect one.")
+        yield no_leader(f", but an in-sync replica is up: {in_sync_text}.", "the controller is about to elect one.")
         return
     if facts.in_sync:
-        yield no_leader(f": all committed records are known to be on {whole} only.")
+        yield no_leader(f": all committed records are known to be on {in_sync_text} only.")
     else:
         yield no_leader(": no replica counts as whole.", "the last one lost its disk, or its node was unregistered.")
     for node in facts.in_sync:
@@ -105,33 +107,34 @@ def _replica(facts: Facts, node: int) -> Finding:
     if node in facts.slow:
         return behind(f", because the node is slow: {facts.slow[node]}.", advice="Check its machine.")
     copying: Severity = "info" if facts.move and node in facts.move.adding else "warning"
-    if (replica := facts.found.get(node)) is None:
+    replica = facts.found.get(node)
+    if replica is None:
         return behind(", and the node does not list it.", copying)
     if replica.error:
         return behind(f": its directory is out of service ({replica.error}).", "error", advice="Check the disk.")
-    missing = max(0, _whole(facts) - replica.size)
+    missing = max(0, _complete_size(facts) - replica.size)
     lacks = f": it lacks {size_text(missing) if missing else amount(replica.behind, 'record')}, and has not grown in a second."
     if replica.bytes_per_s > 0:
         guess = f"about {missing / replica.bytes_per_s:,.0f} s are left." if missing else None
-        found = behind(f": it copies {size_text(replica.bytes_per_s)}/s.", copying, guess=guess)
+        finding = behind(f": it copies {size_text(replica.bytes_per_s)}/s.", copying, guess=guess)
     elif not replica.behind and not missing:
-        found = behind(": it is as large as the others.", copying, guess="the leader will admit it soon.")
+        finding = behind(": it is as large as the others.", copying, guess="the leader will admit it soon.")
     elif node in facts.throttles:
-        found = behind(lacks, copying)
+        finding = behind(lacks, copying)
     else:
-        found = behind(lacks, guess="its disk is full or slow, or it cannot reach the leader.", advice="Check the node's log.")
+        finding = behind(lacks, guess="its disk is full or slow, or it cannot reach the leader.", advice="Check the node's log.")
     if node not in facts.throttles:
-        return found
-    observed = f"{found.observed} A throttle limits it to {size_text(facts.throttles[node])}/s."
+        return finding
+    observed = f"{finding.observed} A throttle limits it to {size_text(facts.throttles[node])}/s."
     if facts.move:  # only the throttles of topics that do not move can be lifted
-        return replace(found, kind="throttled", observed=observed)
+        return replace(finding, kind="throttled", observed=observed)
     command = "quorumlog topics reassignments --lift-throttles"
-    return replace(found, kind="throttled", observed=observed, advice="Lift the throttle.", command=command)
+    return replace(finding, kind="throttled", observed=observed, advice="Lift the throttle.", command=command)
 
 
-def _whole(facts: Facts) -> int:
+def _complete_size(facts: Facts) -> int:
     """Return the size in bytes of the largest in-sync replica."""
-    return max((one.size for node, one in facts.found.items() if node in facts.in_sync), default=0)
+    return max((replica.size for node, replica in facts.found.items() if node in facts.in_sync), default=0)
 
 
 def _move(facts: Facts) -> Iterator[Finding]:
@@ -157,10 +160,11 @@ def _min_in_sync(facts: Facts) -> Iterator[Finding]:
 
     A topic with fewer replicas than `min.insync.replicas` needs all of them. New replicas of a move do not count yet.
     """
-    settled = len(facts.replicas) - (len(facts.move.adding) if facts.move else 0)
-    needed, there = min(facts.min_in_sync, settled), len(facts.in_sync)
-    if there < needed and facts.leader is not None:
-        state = f"{there} of the needed {needed} replicas are in sync (min.insync.replicas)"
+    replica_count = len(facts.replicas) - (len(facts.move.adding) if facts.move else 0)
+    needed = min(facts.min_in_sync, replica_count)
+    in_sync_count = len(facts.in_sync)
+    if in_sync_count < needed and facts.leader is not None:
+        state = f"{in_sync_count} of the needed {needed} replicas are in sync (min.insync.replicas)"
         yield Finding("min_in_sync", "error", f"Producers with acks=all are refused: {state}.")
 
 

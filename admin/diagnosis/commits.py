@@ -43,35 +43,39 @@ def read_commits(admin: Admin, group: str, topics: Mapping[str, Topic]) -> dict[
 
     Return an empty result if this client cannot read that topic.
     """
-    found: dict[TopicPartition, Commits] = {}
+    commits: dict[TopicPartition, Commits] = {}
     if TOPIC not in topics:
-        return found
-    own = TopicPartition(TOPIC, java_hash(group) % len(topics[TOPIC].partitions))
+        return commits
+    group_partition = TopicPartition(TOPIC, java_hash(group) % len(topics[TOPIC].partitions))
     try:
-        window = spans(admin, [own], Shift(-SEARCHED))
-        began_ms = 0 if window[own].count < SEARCHED else None
+        window = spans(admin, [group_partition], Shift(-SEARCHED))
+        began_ms = 0 if window[group_partition].count < SEARCHED else None
         with Reader(admin.servers) as reader:
             for message in reader.read(window, QUIET_S):
                 time_ms = message.timestamp()[1]
                 began_ms = time_ms if began_ms is None else began_ms
-                if (key := message.key()) and (value := message.value()):
+                key = message.key()
+                if key and (value := message.value()):
                     with contextlib.suppress(struct.error, UnicodeDecodeError):  # a format that is not known
-                        _add(found, group, key, value, time_ms, began_ms=began_ms)
+                        _add(commits, group, key, value, time_ms, began_ms=began_ms)
     except AdminError:  # the older commits alone would look like a group that makes no progress
         return {}
-    return found
+    return commits
 
 
-def _add(found: dict[TopicPartition, Commits], group: str, key: bytes, value: bytes, time_ms: int, *, began_ms: int) -> None:
+def _add(commits: dict[TopicPartition, Commits], group: str, key: bytes, value: bytes, time_ms: int, *, began_ms: int) -> None:
     """Update the commit times with one record of `__consumer_offsets`: an offset commit, or a join."""
-    if (place := committed_place(key, group)) is not None:
+    partition = committed_place(key, group)
+    if partition is not None:
         offset = LONG.unpack_from(value, SHORT.size)[0]
-        if place not in found or found[place].offset != offset:
-            found[place] = Commits(offset, time_ms, time_ms, is_change=place in found or time_ms - began_ms > REPEAT_MS)
-        found[place].last_ms = time_ms
+        if partition not in commits or commits[partition].offset != offset:
+            commits[partition] = Commits(
+                offset, time_ms, time_ms, is_change=partition in commits or time_ms - began_ms > REPEAT_MS
+            )
+        commits[partition].last_ms = time_ms
     elif _is_join(key, value, group):
-        for one in found.values():
-            one.joined_ms = one.joined_ms or time_ms
+        for partition_commits in commits.values():
+            partition_commits.joined_ms = partition_commits.joined_ms or time_ms
 
 
 def _is_join(key: bytes, value: bytes, group: str) -> bool:

@@ -25,13 +25,13 @@ def before_and_after(admin: Admin, topic: str, changes: Values) -> tuple[Values,
 
     In `changes`, None resets a setting. Raises AdminError.
     """
-    found = admin.configs.documented(Resource.topic(topic))
-    inherited = {name: one.inherited for name, one in found.items() if one.inherited is not None}
+    documented = admin.configs.documented(Resource.topic(topic))
+    inherited = {name: entry.inherited for name, entry in documented.items() if entry.inherited is not None}
     defaults: Values = {}
     if any(value is None and name not in inherited for name, value in changes.items()):
         with suppress(Refused):  # DescribeConfigs omits some defaults, such as that of retention.ms
             defaults = admin.topics.default_settings()
-    old = {name: one.setting.value for name, one in found.items()}
+    old = {name: entry.setting.value for name, entry in documented.items()}
     return old, old | {
         name: inherited.get(name, defaults.get(name)) if value is None else value for name, value in changes.items()
     }
@@ -43,36 +43,40 @@ def of_settings(admin: Admin, topic: Topic, old: Values, new: Values) -> list[st
     `old` and `new` have all settings of the topic. Raises AdminError.
     """
     unknown = [name for name, value in new.items() if value is None and old.get(name) is not None]
-    found = [f"The cluster does not report its value of {name}, so the effect is not known." for name in unknown]
-    if (limit_ms := _tighter(old, new, "retention.ms")) is not None:
-        count = _older_than(admin, topic, round(1000 * time.time()) - limit_ms)
-        found.append(
+    warnings = [f"The cluster does not report its value of {name}, so the effect is not known." for name in unknown]
+    limit_ms = _tightened_limit(old, new, "retention.ms")
+    if limit_ms is not None:
+        count = _count_older_than(admin, topic, round(1000 * time.time()) - limit_ms)
+        warnings.append(
             f"Records are deleted when they are older than {age(limit_ms / 1000)}. "
             f"{amount(count, 'record is', 'records are')} that old now."
         )
-    if (limit := _tighter(old, new, "retention.bytes")) is not None:
-        found.append(f"The oldest records of a partition are deleted while it is larger than {size_text(limit)}.")
+    limit = _tightened_limit(old, new, "retention.bytes")
+    if limit is not None:
+        warnings.append(f"The oldest records of a partition are deleted while it is larger than {size_text(limit)}.")
     if _has_policy(new, "compact") and not _has_policy(old, "compact"):
-        found.append("Compaction deletes all but the last record of each key. Records without a key are refused.")
-    before = set(_of_safety(topic.replication_factor, old))
-    return found + [one for one in _of_safety(topic.replication_factor, new) if one not in before]
+        warnings.append("Compaction deletes all but the last record of each key. Records without a key are refused.")
+    old_warnings = set(_safety_warnings(topic.replication_factor, old))
+    return warnings + [warning for warning in _safety_warnings(topic.replication_factor, new) if warning not in old_warnings]
 
 
 def of_creation(replication_factor: int | None, settings: Values) -> list[str]:
     """Return warnings about the availability and durability of a new topic. `settings` are those set on the topic itself."""
     alone = ["With one replica, the topic is unavailable while its node is down, and is lost with that node's disk."]
-    return alone * (replication_factor == 1) + list(_of_safety(replication_factor or 0, settings))
+    return alone * (replication_factor == 1) + list(_safety_warnings(replication_factor or 0, settings))
 
 
 def of_more_partitions(settings: Values) -> list[str]:
     """Return warnings about adding partitions to a topic. `settings` are those of the topic, as far as they are known."""
-    found = [
+    warnings = [
         "Afterwards, a key may belong to another partition. Consumers may then read its new records before its old ones.",
         "The number of partitions cannot be reduced again.",
     ]
     if _has_policy(settings, "compact"):
-        found.append("The topic is compacted. The last record of a key stays in its old partition, even if the key is deleted.")
-    return found + of_deduplication(settings)
+        warnings.append(
+            "The topic is compacted. The last record of a key stays in its old partition, even if the key is deleted."
+        )
+    return warnings + of_deduplication(settings)
 
 
 def of_deduplication(settings: Values) -> list[str]:
@@ -91,7 +95,7 @@ def of_cancellations(admin: Admin, settings: Values) -> list[str]:
     ]
 
 
-def _of_safety(replicas: int, settings: Values) -> Iterator[str]:
+def _safety_warnings(replicas: int, settings: Values) -> Iterator[str]:
     """Yield warnings about settings that endanger availability or acknowledged records."""
     needed = _number(settings, MIN_IN_SYNC)
     if needed is not None and needed >= replicas > 1:
@@ -102,17 +106,20 @@ def _of_safety(replicas: int, settings: Values) -> Iterator[str]:
         yield "An unclean election can lose acknowledged records."
 
 
-def _tighter(old: Values, new: Values, name: str) -> int | None:
+def _tightened_limit(old: Values, new: Values, name: str) -> int | None:
     """Return the new value of the retention limit `name` if it deletes records that the old one keeps, otherwise None."""
-    before, after = (_number(one, name) if _has_policy(one, "delete") else None for one in (old, new))
+    before, after = (_number(settings, name) if _has_policy(settings, "delete") else None for settings in (old, new))
     return after if after is not None and after >= 0 and (before is None or not 0 <= before <= after) else None
 
 
-def _older_than(admin: Admin, topic: Topic, time_ms: int) -> int:
+def _count_older_than(admin: Admin, topic: Topic, time_ms: int) -> int:
     """Return how many offsets of a topic precede the first record at or after `time_ms`, summed over its partitions."""
     logs = read_logs(admin, topic.places(), {topic.name: topic})
-    kept, _ = partly(lambda: admin.topics.offsets(logs.ends, max(0, time_ms)))  # a negative time has another meaning
-    return sum(max(0, (logs.ends[place] if first is None else first) - logs.starts[place]) for place, first in kept.items())
+    first_kept, _ = partly(lambda: admin.topics.offsets(logs.ends, max(0, time_ms)))  # a negative time has another meaning
+    return sum(
+        max(0, (logs.ends[partition] if first is None else first) - logs.starts[partition])
+        for partition, first in first_kept.items()
+    )
 
 
 def _has_policy(settings: Values, policy: str) -> bool:

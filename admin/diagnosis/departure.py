@@ -36,15 +36,15 @@ def find_verdict(admin: Admin, node_id: int, *, is_strict: bool = False) -> Verd
 
     Unless `is_strict`, the topics and jobs of tenants cause only warnings: one tenant must not block restarts for all others.
     """
-    reasons, warnings, _ = of_partitions = _of_partitions(admin, node_id)
+    reasons, warnings, _ = partition_verdict = _verdict_of_partitions(admin, node_id)
     if is_strict and warnings:
         return Verdict(reasons + warnings, [])
     if reasons:
-        return of_partitions
-    of_jobs = verdict_of_jobs(admin, node_id)
-    if is_strict and of_jobs.is_waiting:
-        return Verdict(of_jobs.warnings, [])
-    return of_jobs._replace(warnings=warnings + of_jobs.warnings)
+        return partition_verdict
+    job_verdict = verdict_of_jobs(admin, node_id)
+    if is_strict and job_verdict.is_waiting:
+        return Verdict(job_verdict.warnings, [])
+    return job_verdict._replace(warnings=warnings + job_verdict.warnings)
 
 
 def verdict_of_jobs(admin: Admin, node_id: int) -> Verdict:
@@ -61,8 +61,9 @@ def verdict_of_jobs(admin: Admin, node_id: int) -> Verdict:
 
     nodes = admin.topics.metadata([]).brokers
     reports = admin.transport.try_each(nodes, report_of)
-    counts = [(one, "total" if node == node_id else "moved") for node, one in reports.items() if one]
-    busy, of_tenants = sum(one[key] for one, key in counts), sum(one.get("of_tenants", {}).get(key, 0) for one, key in counts)
+    counts = [(report, "total" if node == node_id else "moved") for node, report in reports.items() if report]
+    busy = sum(report[key] for report, key in counts)
+    busy_of_tenants = sum(report.get("of_tenants", {}).get(key, 0) for report, key in counts)
     is_silent = node_id in nodes and node_id not in reports
     if not busy and not is_silent:
         return Verdict([], [])
@@ -71,18 +72,18 @@ def verdict_of_jobs(admin: Admin, node_id: int) -> Verdict:
         jobs = f"node {node_id} does not report its running jobs, which could run again"
     if admin.nodes.services().get(node_id, Service()).word == Service().word:
         return Verdict([], [f"{jobs}; to wait for them, run `quorumlog nodes drain {node_id}` and repeat this check"])
-    if busy == of_tenants and not is_silent:
+    if busy == busy_of_tenants and not is_silent:
         return Verdict([], [f"{jobs}; they belong to tenants"], is_waiting=True)
     return Verdict([f"{jobs}; wait until they have ended"], [])
 
 
 def find_reasons(admin: Admin, node_id: int) -> list[str]:
     """Return the reasons why partitions, including those of tenants, or the quorum still need a node. Raises AdminError."""
-    reasons, warnings, _ = _of_partitions(admin, node_id)
+    reasons, warnings, _ = _verdict_of_partitions(admin, node_id)
     return reasons + warnings
 
 
-def _of_partitions(admin: Admin, node_id: int) -> Verdict:
+def _verdict_of_partitions(admin: Admin, node_id: int) -> Verdict:
     """Check whether partitions or the metadata quorum need a node.
 
     Raises AdminError for an unknown node, and if a setting that matters cannot be read.
@@ -92,28 +93,30 @@ def _of_partitions(admin: Admin, node_id: int) -> Verdict:
         return Verdict([state.complaint], [])
     state.node(node_id)
     voters = admin.quorum.voters()
-    held = [topic for topic in state.topics.values() if any(node_id in one.in_sync for one in topic.partitions)]
-    least, errors = min_in_sync(admin, (topic.name for topic in held))
+    hosted = [topic for topic in state.topics.values() if any(node_id in partition.in_sync for partition in topic.partitions)]
+    minimums, errors = min_in_sync(admin, (topic.name for topic in hosted))
     if errors := [error for error in errors if error.code is not ErrorCode.unknown_topic_or_partition]:
         raise errors[0]
-    up, fragile = state.up - set(state.summary.uncounted_voters), [one for one in held if _needs_each_replica(one, least)]
-    warnings, excused = list[str](), set[str]()
+    up = state.up - set(state.summary.uncounted_voters)
+    fragile = [topic for topic in hosted if _needs_each_replica(topic, minimums)]
+    warnings = list[str]()
+    excused = set[str]()
     for tenant in admin.tenants.visible() if fragile else ():
-        own = [topic for topic in fragile if topic.name.startswith(tenant.prefix)]
+        tenant_topics = [topic for topic in fragile if topic.name.startswith(tenant.prefix)]
         warnings += [
-            f"tenant {tenant.name!r} has topics without a spare replica: {one}"
-            for one in reasons_against(node_id, own, least, (), up)
+            f"tenant {tenant.name!r} has topics without a spare replica: {reason}"
+            for reason in reasons_against(node_id, tenant_topics, minimums, (), up)
         ]
-        excused.update(topic.name for topic in own)
-    reasons = reasons_against(node_id, [topic for topic in held if topic.name not in excused], least, voters, up)
+        excused.update(topic.name for topic in tenant_topics)
+    reasons = reasons_against(node_id, [topic for topic in hosted if topic.name not in excused], minimums, voters, up)
     slow = [f"node {node} is slow, and on probation: {evidence}" for node, evidence in state.slow.items() if node != node_id]
     return Verdict(reasons + slow if reasons else [], warnings)
 
 
-def _needs_each_replica(topic: Topic, least: Mapping[str, int]) -> bool:
+def _needs_each_replica(topic: Topic, minimums: Mapping[str, int]) -> bool:
     """Return whether a topic is fully in sync and still has a partition with no spare replica, so that waiting is useless."""
-    is_whole = all(len(one.in_sync) == len(one.replicas) for one in topic.partitions)
-    return is_whole and any(len(one.replicas) <= least.get(topic.name, 1) for one in topic.partitions)
+    is_in_sync = all(len(partition.in_sync) == len(partition.replicas) for partition in topic.partitions)
+    return is_in_sync and any(len(partition.replicas) <= minimums.get(topic.name, 1) for partition in topic.partitions)
 
 
 def reasons_against(
@@ -124,18 +127,21 @@ def reasons_against(
     `least` has `min.insync.replicas` by topic, `voters` is the voter set, and `up` has the nodes that respond. A partition that
     already refuses acks=all is no reason: it does so whether the node stops or not.
     """
-    waiting, lost, refusing = [], [], []
+    waiting = []
+    lost = []
+    refusing = []
     for topic in topics:
-        for place, partition in zip(topic.places(), topic.partitions, strict=True):
+        for tp, partition in zip(topic.places(), topic.partitions, strict=True):
             if node_id not in partition.in_sync:
                 continue
-            left, needed = len(partition.in_sync) - 1, min(least.get(topic.name, 1), len(partition.replicas))
+            left = len(partition.in_sync) - 1
+            needed = min(least.get(topic.name, 1), len(partition.replicas))
             if left == 0 and node_id not in up:
-                waiting.append(place)
+                waiting.append(tp)
             elif left == 0:
-                lost.append(place)
+                lost.append(tp)
             elif left < needed <= len(partition.in_sync):
-                refusing.append(place)
+                refusing.append(tp)
     return [
         *_quorum(node_id, voters, up),
         *about_partitions(waiting, "can have a leader only when this node is up"),
@@ -146,7 +152,8 @@ def reasons_against(
 
 def _quorum(node_id: int, voters: Collection[int], up: Collection[int]) -> list[str]:
     """Return a reason if the metadata quorum would have no majority without this node."""
-    left, majority = len(set(voters) & set(up) - {node_id}), len(voters) // 2 + 1
+    left = len(set(voters) & set(up) - {node_id})
+    majority = len(voters) // 2 + 1
     if node_id not in voters or left >= majority:
         return []
     return [f"the metadata quorum would lose its majority: {left} of {len(voters)} voters would be up, and it needs {majority}"]

@@ -22,7 +22,8 @@ class Log:
     @property
     def per_day(self) -> float | None:
         """The average number of bytes written per day, or None if the log is too young or its age is unknown."""
-        if not (size := self.total_size or self.size):
+        size = self.total_size or self.size
+        if not size:
             return 0.0
         return None if self.oldest_s is None or self.oldest_s < AGE_MIN_S else size * DAY_S / self.oldest_s
 
@@ -33,7 +34,7 @@ class Log:
             return None
         by_age = self.per_day * self.retention_ms / 1000 / DAY_S if self.retention_ms >= 0 and self.per_day is not None else None
         by_size = float(self.retention_bytes) if self.retention_bytes >= 0 else None
-        limits = [one for one in (by_age, by_size) if one is not None]
+        limits = [bound for bound in (by_age, by_size) if bound is not None]
         return max(min(limits), 0.0) if limits else None
 
 
@@ -47,12 +48,13 @@ class Growth:
 
 def growth(logs: Sequence[Log]) -> list[Growth]:
     """Return the growth rate and the remaining room of each log that is still growing."""
-    found = []
+    growing = []
     for log in logs:
-        rate, limit = log.per_day, log.limit
+        rate = log.per_day
+        limit = log.limit
         if rate and (limit is None or limit > log.size):
-            found.append(Growth(rate, None if limit is None else limit - log.size))
-    return found
+            growing.append(Growth(rate, None if limit is None else limit - log.size))
+    return growing
 
 
 def days_until(free: float, growing: Sequence[Growth]) -> float | None:
@@ -61,13 +63,15 @@ def days_until(free: float, growing: Sequence[Growth]) -> float | None:
     Example: 100 bytes are free, and two logs grow by 10 a day. One has room for 20 more, the other has no limit. Together they
     use 40 bytes in 2 days. The second uses the other 60 in 6 days, so the result is 8.
     """
-    days, rate = 0.0, sum(one.per_day for one in growing)
-    for end, one in sorted(((one.room / one.per_day, one) for one in growing if one.room is not None), key=lambda pair: pair[0]):
+    days = 0.0
+    rate = sum(log.per_day for log in growing)
+    for end, log in sorted(((log.room / log.per_day, log) for log in growing if log.room is not None), key=lambda pair: pair[0]):
         if rate * (end - days) >= free:
             break
         free -= rate * (end - days)
-        days, rate = end, rate - one.per_day
+        days = end
+        rate = rate - log.per_day
     else:
-        if not any(one.room is None for one in growing):
+        if not any(log.room is None for log in growing):
             return None
     return days + free / rate if rate > 0 else None

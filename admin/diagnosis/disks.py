@@ -63,16 +63,17 @@ class Usage:
 
 def read_usage(admin: Admin) -> Usage:
     """Read the disk usage of each node and of the largest topics, and forecast its growth. Raises AdminError."""
-    disks = [one for one in admin.logs.directories() if not one.error]
-    totals, sizes = Counter[str](), dict[TopicPartition, int]()
+    disks = [directory for directory in admin.logs.directories() if not directory.error]
+    totals = Counter[str]()
+    sizes = dict[TopicPartition, int]()
     for disk in disks:
-        for place, log in disk.logs.items():
-            totals[place.topic] += log.size
-            sizes[place] = max(log.size, sizes.get(place, 0))
+        for partition, log in disk.logs.items():
+            totals[partition.topic] += log.size
+            sizes[partition] = max(log.size, sizes.get(partition, 0))
     largest = sorted(totals, key=lambda name: (-totals[name], name))[:TOPICS_MAX]
     logs, tiers = _logs(admin, largest, sizes)
     topics = [_topic(name, totals[name], disks, logs, tiers.get(name, {})) for name in largest]
-    return Usage([_node(one, logs) for one in disks], topics)
+    return Usage([_node(directory, logs) for directory in disks], topics)
 
 
 def _logs(
@@ -80,26 +81,26 @@ def _logs(
 ) -> tuple[dict[TopicPartition, Log], dict[str, dict[int, Tier]]]:
     """Return the size, age and retention limits of each partition of these topics, and the tiers of the tiered topics."""
     topics = admin.metadata(names).topics
-    found, errors = partly(lambda: admin.configs.describe_all(map(Resource.topic, topics)))
+    described, errors = partly(lambda: admin.configs.describe_all(map(Resource.topic, topics)))
     if refusals := [error for error in errors.values() if error.code is not ErrorCode.unknown_topic_or_partition]:
         raise refusals[0]
-    settings = {topic.name: values_of(ones) for topic, ones in found.items()}
+    settings = {topic.name: values_of(topic_settings) for topic, topic_settings in described.items()}
     tiers = {name: read_tiers(admin, name) for name, values in settings.items() if values.get(ENABLE) == "true"}
     # The first record of a tiered topic is in the object store. If that fails, the disks fill, and the answer must not wait.
     unreadable = set(tiers) if tiers and store_failures(admin, admin.metadata(()).brokers) else set()
-    places = [place for topic in topics.values() if topic.name not in unreadable for place in topic.leaders()]
-    written, _ = partly(lambda: admin.topics.first_times(places))
+    partitions = [tp for topic in topics.values() if topic.name not in unreadable for tp in topic.leaders()]
+    first_times_ms, _ = partly(lambda: admin.topics.first_times(partitions))
     logs = {
-        place: Log(
+        tp: Log(
             size=size,
-            oldest_s=time.time() - first_ms / 1000 if (first_ms := written.get(place)) is not None else None,
-            retention_ms=_local_limit(settings[place.topic], "retention.ms"),
-            retention_bytes=_local_limit(settings[place.topic], "retention.bytes"),
-            is_compacted="delete" not in settings[place.topic]["cleanup.policy"],
-            total_size=tier.total_bytes if (tier := tiers.get(place.topic, {}).get(place.partition)) else None,
+            oldest_s=time.time() - first_ms / 1000 if (first_ms := first_times_ms.get(tp)) is not None else None,
+            retention_ms=_local_limit(settings[tp.topic], "retention.ms"),
+            retention_bytes=_local_limit(settings[tp.topic], "retention.bytes"),
+            is_compacted="delete" not in settings[tp.topic]["cleanup.policy"],
+            total_size=tier.total_bytes if (tier := tiers.get(tp.topic, {}).get(tp.partition)) else None,
         )
-        for place, size in sizes.items()
-        if place.topic in settings
+        for tp, size in sizes.items()
+        if tp.topic in settings
     }
     return logs, tiers
 
@@ -110,19 +111,27 @@ def _local_limit(settings: Mapping[str, str], name: str) -> int:
     return int(settings[name]) if local == AS_TOTAL else local
 
 
-def _node(one: Directory, logs: Mapping[TopicPartition, Log]) -> NodeUsage:
-    growing = growth([logs[place] for place in one.logs if place in logs])
-    days = None if one.free_bytes is None else days_until(one.free_bytes, growing)
-    used = sum(log.size for log in one.logs.values())
-    return NodeUsage(one.node, one.path, one.total_bytes, one.free_bytes, used, None if days is None else round(days, 1))
+def _node(directory: Directory, logs: Mapping[TopicPartition, Log]) -> NodeUsage:
+    growing = growth([logs[partition] for partition in directory.logs if partition in logs])
+    days = None if directory.free_bytes is None else days_until(directory.free_bytes, growing)
+    used = sum(log.size for log in directory.logs.values())
+    return NodeUsage(
+        directory.node,
+        directory.path,
+        directory.total_bytes,
+        directory.free_bytes,
+        used,
+        None if days is None else round(days, 1),
+    )
 
 
 def _topic(
     name: str, size: int, disks: Sequence[Directory], logs: Mapping[TopicPartition, Log], tiers: Mapping[int, Tier]
 ) -> TopicUsage:
-    replicas = [logs[place] for one in disks for place in one.logs if place.topic == name and place in logs]
-    ages = [one.oldest_s for one in replicas if one.oldest_s is not None]
-    per_day, limit = _sum([one.per_day for one in replicas]), _sum([one.limit for one in replicas])
+    replicas = [logs[partition] for disk in disks for partition in disk.logs if partition.topic == name and partition in logs]
+    ages = [replica.oldest_s for replica in replicas if replica.oldest_s is not None]
+    per_day = _sum([replica.per_day for replica in replicas])
+    limit = _sum([replica.limit for replica in replicas])
     return TopicUsage(
         name, size, len(replicas), per_day, round(max(ages)) if ages else None, limit, TopicTiers.of(tiers.values())
     )
@@ -130,4 +139,4 @@ def _topic(
 
 def _sum(values: Sequence[float | None]) -> int | None:
     """Return the rounded sum, or None if there are no values or one is unknown."""
-    return None if None in values or not values else round(sum(one or 0 for one in values))
+    return None if None in values or not values else round(sum(value or 0 for value in values))

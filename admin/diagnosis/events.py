@@ -55,7 +55,7 @@ def read_events(admin: Admin, since_ms: int = 0, *, follow: bool = False, observ
         page = _page(admin, name)
         if name == NAME and since_ms and page["first_time_ms"] > since_ms:
             observer.notify(f"the node that responded knows the events since {utc_text(page['first_time_ms'])}")
-        yield from (typed(Event, one) for one in page["events"] if (one["time_ms"] or 0) >= since_ms)
+        yield from (typed(Event, event) for event in page["events"] if (event["time_ms"] or 0) >= since_ms)
         if page["is_last"]:
             if not follow:
                 return
@@ -78,7 +78,7 @@ class Timeline:
             page = _page(self._admin, name := self._next)
             with self._lock:
                 if name == self._next:  # otherwise another thread has added this page
-                    self._events.extend(typed(Event, one) for one in page["events"])
+                    self._events.extend(typed(Event, event) for event in page["events"])
                     self._next = f"{NAME}.{page['next_index']}"
                 if page["is_last"]:
                     return list(self._events)

@@ -22,9 +22,11 @@ def read_facts(admin: Admin, place: TopicPartition) -> Facts:
 
     This takes a second if a replica lags. Raises AdminError.
     """
-    state, topic = read_state(admin), admin.topics.describe(place.topic)
+    state = read_state(admin)
+    topic = admin.topics.describe(place.topic)
     topic.places([place.partition])
-    partition, settings = topic.partitions[place.partition], admin.configs.of_topic(place.topic)
+    partition = topic.partitions[place.partition]
+    settings = admin.configs.of_topic(place.topic)
     responding = [node for node in partition.replicas if node in state.up]
     lagging = [node for node in responding if node not in partition.in_sync]
     return Facts(
@@ -43,32 +45,39 @@ def read_facts(admin: Admin, place: TopicPartition) -> Facts:
     )
 
 
-def _growing(admin: Admin, place: TopicPartition, nodes: Sequence[int]) -> dict[int, Replica]:
+def _growing(admin: Admin, partition: TopicPartition, nodes: Sequence[int]) -> dict[int, Replica]:
     """Measure the replicas on these nodes twice, a second apart, and return each with its growth rate."""
-    first, began_s = _replicas(admin, place, nodes), time.monotonic()
+    first = _replicas(admin, partition, nodes)
+    began_s = time.monotonic()
     time.sleep(GROWTH_INTERVAL_S)
-    second, passed_s = _replicas(admin, place, nodes), time.monotonic() - began_s
+    second = _replicas(admin, partition, nodes)
+    passed_s = time.monotonic() - began_s
     return {
-        node: replace(one, bytes_per_s=max(0, one.size - first.get(node, one).size) / passed_s) for node, one in second.items()
+        node: replace(replica, bytes_per_s=max(0, replica.size - first.get(node, replica).size) / passed_s)
+        for node, replica in second.items()
     }
 
 
-def _replicas(admin: Admin, place: TopicPartition, nodes: Sequence[int]) -> Mapping[int, Replica]:
+def _replicas(admin: Admin, partition: TopicPartition, nodes: Sequence[int]) -> Mapping[int, Replica]:
     """Return the size and lag of the partition's replica on each of these nodes.
 
     A directory that is out of service lists no logs, so its error is reported for a node that lists the replica nowhere else.
     """
-    found: dict[int, Replica] = {}
-    for directory in admin.logs.directories([place], nodes):
+    replicas: dict[int, Replica] = {}
+    for directory in admin.logs.directories([partition], nodes):
         if directory.error:
-            found.setdefault(directory.node, Replica(0, 0, error=directory.error))
-        if log := directory.logs.get(place):
-            found[directory.node] = Replica(log.size, log.behind)
-    return found
+            replicas.setdefault(directory.node, Replica(0, 0, error=directory.error))
+        if log := directory.logs.get(partition):
+            replicas[directory.node] = Replica(log.size, log.behind)
+    return replicas
 
 
-def _throttles(admin: Admin, listed: str, number: int, nodes: Sequence[int]) -> dict[int, int]:
+def _throttles(admin: Admin, throttled_replicas: str, number: int, nodes: Sequence[int]) -> dict[int, int]:
     """Return the replication limit in bytes per second of each of these nodes that is throttled for the partition."""
-    throttled = [node for node in nodes if listed.strip() == "*" or f"{number}:{node}" in listed.split(",")]
-    found = admin.configs.describe_all(map(Resource.broker, throttled))
-    return {int(node.name): int(rate) for node, one in found.items() if RATE in one and (rate := one[RATE].value)}
+    throttled = [
+        node for node in nodes if throttled_replicas.strip() == "*" or f"{number}:{node}" in throttled_replicas.split(",")
+    ]
+    described = admin.configs.describe_all(map(Resource.broker, throttled))
+    return {
+        int(node.name): int(rate) for node, settings in described.items() if RATE in settings and (rate := settings[RATE].value)
+    }

@@ -46,10 +46,11 @@ class Finding(Reason):
         return self.severity in ("error", "warning")
 
     def __post_init__(self) -> None:
-        guess, command = self.guess and f"Guess: {self.guess}", self.command and f"Command: `{self.command}`"
+        guess = self.guess and f"Guess: {self.guess}"
+        command = self.command and f"Command: `{self.command}`"
         object.__setattr__(self, "text", " ".join(filter(None, (self.observed, guess, self.advice, command))))
 
 
 def by_severity(findings: Sequence[Finding]) -> list[Finding]:
     """Return the findings sorted by severity, errors first."""
-    return sorted(findings, key=lambda one: SEVERITIES.index(one.severity))
+    return sorted(findings, key=lambda finding: SEVERITIES.index(finding.severity))

@@ -87,7 +87,7 @@ class Owner:
 
     @property
     def places(self) -> list[TopicPartition]:
-        return [TopicPartition(topic, int(number)) for topic, number in (one.split(":") for one in self.assigned)]
+        return [TopicPartition(topic, int(number)) for topic, number in (name.split(":") for name in self.assigned)]
 
 
 SomeOwner = TypeVar("SomeOwner", bound=Owner)
@@ -113,14 +113,14 @@ def summaries(admin: Admin, *, with_time: bool = False) -> list[Summary]:
 
     With `with_time`, each result is a TimedSummary, which requires reading records.
     """
-    found, logs = overview(admin)
+    groups, logs = overview(admin)
     results: list[Summary] = []
-    for one, partitions in found:
+    for summary, partitions in groups:
         if with_time:
             seconds = waiting_s(partitions, first_unread(admin.servers, unread_offsets(partitions, logs)), time.time())
-            results.append(TimedSummary(*(*astuple(one), None if seconds is None else round(seconds, 1))))
+            results.append(TimedSummary(*(*astuple(summary), None if seconds is None else round(seconds, 1))))
         else:
-            results.append(one)
+            results.append(summary)
     return results
 
 
@@ -132,22 +132,30 @@ def overview(
     Passing `topics` saves a request. With `in_offsets`, the nodes are not asked to count the lag in records.
     """
     listed = admin.groups.all()
-    described, commits = _permitted(lambda: admin.groups.find_each(listed)), _permitted(lambda: admin.groups.commits(listed))
+    described = _permitted(lambda: admin.groups.find_each(listed))
+    commits = _permitted(lambda: admin.groups.commits(listed))
     topics = admin.topics.all() if topics is None else topics
-    owners = {group: found.owners if (found := described.get(group)) else {} for group in listed}
-    committed = {group: {place: one.offset for place, one in commits.get(group, {}).items()} for group in listed}
-    starts = _permitted(lambda: admin.shares.starts([group for group, one in listed.items() if one.type == SHARE]))
-    committed |= {group: {place: one.offset for place, one in found.items()} for group, found in starts.items()}
-    places = {group: _places_read({*owners[group], *committed[group]}, topics) for group in listed}
-    logs = read_logs(admin, {place for some in places.values() for place in some}, topics)
-    rows = {group: [_position(place, committed[group], logs, owners[group]) for place in places[group]] for group in listed}
-    lagging = {group: one.coordinator for group, one in described.items() if one and lag_of(rows[group])}
+    owners = {group: details.owners if (details := described.get(group)) else {} for group in listed}
+    committed = {group: {partition: commit.offset for partition, commit in commits.get(group, {}).items()} for group in listed}
+    starts = _permitted(lambda: admin.shares.starts([group for group, listing in listed.items() if listing.type == SHARE]))
+    committed |= {
+        group: {partition: start.offset for partition, start in group_starts.items()} for group, group_starts in starts.items()
+    }
+    partitions_by_group = {group: _partitions_read({*owners[group], *committed[group]}, topics) for group in listed}
+    logs = read_logs(
+        admin, {partition for group_partitions in partitions_by_group.values() for partition in group_partitions}, topics
+    )
+    rows = {
+        group: [_position(partition, committed[group], logs, owners[group]) for partition in partitions_by_group[group]]
+        for group in listed
+    }
+    lagging = {group: description.coordinator for group, description in described.items() if description and lag_of(rows[group])}
     counted = {} if in_offsets else counted_lags(admin, lagging)
     results = []
-    for group, one in listed.items():
+    for group, listing in listed.items():
         partitions = _in_records(_with_lags(rows[group], starts.get(group, {})), counted.get(group, {}))
-        members = len(found.members) if (found := described.get(group)) else None
-        results.append((Summary(group, one.type, one.state, members, lag_of(partitions)), partitions))
+        members = len(details.members) if (details := described.get(group)) else None
+        results.append((Summary(group, listing.type, listing.state, members, lag_of(partitions)), partitions))
     return results, logs
 
 
@@ -158,32 +166,33 @@ def describe_group(admin: Admin, group: str) -> Description[Owner, PartitionLag]
 
 def describe_with_logs(admin: Admin, group: str) -> tuple[Description[Owner, PartitionLag], Logs, Mapping[str, Topic]]:
     """Return a group's description, with the log offsets and the topics from which it was computed."""
-    found, topics = admin.groups.describe(group), admin.topics.all()
-    starts = admin.shares.starts([group])[group] if found.type == SHARE else {}
-    committed = {place: one.offset for place, one in starts.items()} or admin.groups.offsets(group)
-    owners = found.owners
-    places = _places_read({*owners, *committed}, topics)
-    logs = read_logs(admin, places, topics)
-    partitions = _with_lags([_position(place, committed, logs, owners) for place in places], starts)
+    description = admin.groups.describe(group)
+    topics = admin.topics.all()
+    starts = admin.shares.starts([group])[group] if description.type == SHARE else {}
+    committed = {partition: start.offset for partition, start in starts.items()} or admin.groups.offsets(group)
+    owners = description.owners
+    topic_partitions = _partitions_read({*owners, *committed}, topics)
+    logs = read_logs(admin, topic_partitions, topics)
+    partitions = _with_lags([_position(partition, committed, logs, owners) for partition in topic_partitions], starts)
     if lag_of(partitions):
-        partitions = _in_records(partitions, counted_lags(admin, {group: found.coordinator}).get(group, {}))
-    members = tuple(map(_owner, found.members))
-    about = group, found.state, found.type, found.assignor, found.coordinator
-    return Description(*about, lag_of(partitions), members, tuple(partitions)), logs, topics
+        partitions = _in_records(partitions, counted_lags(admin, {group: description.coordinator}).get(group, {}))
+    members = tuple(map(_owner, description.members))
+    heading = group, description.state, description.type, description.assignor, description.coordinator
+    return Description(*heading, lag_of(partitions), members, tuple(partitions)), logs, topics
 
 
 def read_logs(admin: Admin, places: Iterable[TopicPartition], topics: Mapping[str, Topic] | None = None) -> Logs:
     """Read the start and end offsets of partitions, skipping those without a leader. Passing `topics` saves a request."""
     topics = admin.topics.all() if topics is None else topics
-    led = {place for topic in topics.values() for place in topic.leaders()}
+    led = {partition for topic in topics.values() for partition in topic.leaders()}
     starts = known_offsets(admin, sorted(led.intersection(places)), EARLIEST)
     return Logs(starts, known_offsets(admin, starts, LATEST))
 
 
 def known_offsets(admin: Admin, places: Iterable[TopicPartition], timestamp_ms: int, *, committed: bool = False) -> Offsets:
     """Look up offsets by timestamp as `Topics.offsets` does, but omit partitions that fail or have no such offset."""
-    found, _ = partly(lambda: admin.topics.offsets(places, timestamp_ms, committed=committed))
-    return {place: offset for place, offset in found.items() if offset is not None}
+    offsets, _ = partly(lambda: admin.topics.offsets(places, timestamp_ms, committed=committed))
+    return {partition: offset for partition, offset in offsets.items() if offset is not None}
 
 
 def first_unread(servers: Servers, unread: Offsets) -> dict[TopicPartition, int]:
@@ -206,33 +215,36 @@ def look_ahead(
     from quorumlog.admin.records.positions import ENDLESS, Span
     from quorumlog.admin.records.reading import Reader, partition_of  # it imports librdkafka
 
-    found, heard = dict[TopicPartition, int](), set[TopicPartition]()
+    first_times_ms = dict[TopicPartition, int]()
+    responded = set[TopicPartition]()
     with Reader(servers, {**ONE_RECORD, "isolation.level": isolation}, tolerates=lambda _error: True) as reader:
-        reader.assign({place: Span(offset, ENDLESS) for place, offset in unread.items()})
+        reader.assign({partition: Span(offset, ENDLESS) for partition, offset in unread.items()})
         deadline = time.monotonic() + FIRST_UNREAD_TIMEOUT_S
-        while len(heard) < len(unread) and time.monotonic() < deadline:
+        while len(responded) < len(unread) and time.monotonic() < deadline:
             polled = reader.poll()
-            heard.update(polled.positions)
+            responded.update(polled.positions)
             for message in polled.records:
-                found.setdefault(place := partition_of(message), message.timestamp()[1])
-                reader.remove(place)
-    times = {place: time_ms for place, time_ms in found.items() if time_ms >= 0}  # a record may have no timestamp
-    return times, heard - found.keys()
+                first_times_ms.setdefault(partition := partition_of(message), message.timestamp()[1])
+                reader.remove(partition)
+    times = {
+        partition: time_ms for partition, time_ms in first_times_ms.items() if time_ms >= 0
+    }  # a record may have no timestamp
+    return times, responded - first_times_ms.keys()
 
 
 def unread_offsets(rows: Iterable[PartitionLag], logs: Logs) -> Offsets:
     """Return the first unread offset of each partition that has lag."""
-    places = {row.place: row.committed for row in rows if row.lag}
-    return {place: logs.starts[place] if committed is None else committed for place, committed in places.items()}
+    partitions = {row.place: row.committed for row in rows if row.lag}
+    return {partition: logs.starts[partition] if committed is None else committed for partition, committed in partitions.items()}
 
 
 def waiting_s(rows: Iterable[PartitionLag], written_ms: Mapping[TopicPartition, int], now_s: float) -> float | None:
     """Return the age in seconds of the oldest unread record: 0 if there is no lag, None if the age is unknown."""
     lagging = [row.place for row in rows if row.lag]
-    known = [written_ms[place] for place in lagging if place in written_ms]
-    if lagging and not known:
+    times_ms = [written_ms[partition] for partition in lagging if partition in written_ms]
+    if lagging and not times_ms:
         return None
-    return max((max(0.0, now_s - one / 1000) for one in known), default=0.0)
+    return max((max(0.0, now_s - time_ms / 1000) for time_ms in times_ms), default=0.0)
 
 
 def lag_of(rows: Iterable[PartitionLag]) -> int:
@@ -241,24 +253,25 @@ def lag_of(rows: Iterable[PartitionLag]) -> int:
 
 def _permitted(request: Callable[[], Mapping[str, Value]]) -> dict[str, Value]:
     """Run a request about several groups, and return its results without the groups that the user may not describe."""
-    found, errors = partly(request)
-    if others := [error for error in errors.values() if not error.is_not_permitted]:
-        raise others[0]
-    return found
+    results, errors = partly(request)
+    if failures := [error for error in errors.values() if not error.is_not_permitted]:
+        raise failures[0]
+    return results
 
 
-def _places_read(known: Collection[TopicPartition], topics: Mapping[str, Topic]) -> list[TopicPartition]:
+def _partitions_read(used: Collection[TopicPartition], topics: Mapping[str, Topic]) -> list[TopicPartition]:
     """Return all partitions of the topics that a group reads, including those in which it has committed nothing."""
-    read = {place.topic for place in known} & topics.keys()
-    return sorted({*known, *(place for name in read for place in topics[name].places())})
+    topic_names = {partition.topic for partition in used} & topics.keys()
+    return sorted({*used, *(partition for name in topic_names for partition in topics[name].places())})
 
 
-def _position(place: TopicPartition, committed: Offsets, logs: Logs, owners: Mapping[TopicPartition, str]) -> PartitionLag:
+def _position(partition: TopicPartition, committed: Offsets, logs: Logs, owners: Mapping[TopicPartition, str]) -> PartitionLag:
     """Compute a group's lag in one partition. Without a committed offset, the whole log counts as lag."""
-    offset, end = committed.get(place), logs.ends.get(place)
-    done = offset if offset is not None else logs.starts.get(place)
+    offset = committed.get(partition)
+    end = logs.ends.get(partition)
+    done = offset if offset is not None else logs.starts.get(partition)
     lag = max(0, end - done) if done is not None and end is not None else None
-    return PartitionLag(*place, offset, end, lag, owners.get(place))
+    return PartitionLag(*partition, offset, end, lag, owners.get(partition))
 
 
 def _with_lags(rows: list[PartitionLag], starts: Mapping[TopicPartition, Start]) -> list[PartitionLag]:
@@ -274,8 +287,10 @@ def _in_records(rows: list[PartitionLag], counted: Mapping[TopicPartition, int])
     return [replace(row, lag=min(row.lag, counted[row.place])) if row.lag and row.place in counted else row for row in rows]
 
 
-def _owner(one: Member) -> Owner:
-    return Owner(one.id, one.instance, one.client, one.host, tuple(f"{topic}:{number}" for topic, number in one.assigned))
+def _owner(member: Member) -> Owner:
+    return Owner(
+        member.id, member.instance, member.client, member.host, tuple(f"{topic}:{number}" for topic, number in member.assigned)
+    )
 
 
 Position = PartitionLag  # its name in version 0.3

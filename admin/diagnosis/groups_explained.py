@@ -42,71 +42,85 @@ def explain_group(admin: Admin, group: str) -> Explanation:
     Raises AdminError.
     """
     first = _explain(admin, group)
-    stuck = {place for one in first.reasons if one.kind == "stuck" for place in one.partitions}
+    stuck = {partition for finding in first.reasons if finding.kind == "stuck" for partition in finding.partitions}
     offsets = {(row.place, row.committed) for row in first.group.partitions if row.place in stuck}
     if not offsets:
         return first
-    still = poll(
+    unchanged = poll(
         lambda: offsets & admin.groups.offsets(group).items(), lambda left: not left, timeout_s=WATCH_S, pause_s=WATCH_PAUSE_S
     )
-    return first if still == offsets else _explain(admin, group)
+    return first if unchanged == offsets else _explain(admin, group)
 
 
 def _explain(admin: Admin, group: str) -> Explanation:
     """Read a group's offsets, commit times and first unread records once, and derive the findings."""
-    found, logs, topics = describe_with_logs(admin, group)
+    description, logs, topics = describe_with_logs(admin, group)
     stable = known_offsets(admin, logs.ends, LATEST, committed=True)
-    commits = {} if found.type == SHARE else read_commits(admin, group, topics)
-    unread = unread_offsets(found.partitions, logs)
-    unstable = {place: offset for place, offset in unread.items() if offset > stable.get(place, offset)}
-    written, ended = look_ahead(admin.servers, {place: unread[place] for place in unread.keys() - unstable})
+    commits = {} if description.type == SHARE else read_commits(admin, group, topics)
+    unread = unread_offsets(description.partitions, logs)
+    unstable = {partition: offset for partition, offset in unread.items() if offset > stable.get(partition, offset)}
+    written, ended = look_ahead(admin.servers, {partition: unread[partition] for partition in unread.keys() - unstable})
     written |= look_ahead(admin.servers, unstable, "read_uncommitted")[0]
-    began = _transactions_began_ms(admin, [place for place, end in stable.items() if end < logs.ends[place]])
+    began = _transactions_began_ms(admin, [partition for partition, end in stable.items() if end < logs.ends[partition]])
     now_s = time.time()
 
     def since(time_ms: int | None) -> float | None:
         return None if time_ms is None else round(max(0.0, now_s - time_ms / 1000), 1)
 
-    def timed(one: PartitionLag) -> TimedLag:
-        ends = logs.starts.get(one.place), stable.get(one.place)
-        is_drained = one.place in ended and one.place in stable
-        waiting_s = since(written.get(one.place)) if one.lag else 0.0
-        row = TimedLag(*(*astuple(one), *ends, waiting_s, None, one.log_end is not None))
-        row = replace(row, is_drained=is_drained, transaction_s=since(began.get(one.place)))
-        if (own := commits.get(one.place)) is None:
+    def timed(lag: PartitionLag) -> TimedLag:
+        ends = logs.starts.get(lag.place), stable.get(lag.place)
+        is_drained = lag.place in ended and lag.place in stable
+        waiting_s = since(written.get(lag.place)) if lag.lag else 0.0
+        row = TimedLag(*(*astuple(lag), *ends, waiting_s, None, lag.log_end is not None))
+        row = replace(row, is_drained=is_drained, transaction_s=since(began.get(lag.place)))
+        commit = commits.get(lag.place)
+        if commit is None:
             return row
-        unchanged_s = since(own.first_ms) if own.is_change or now_s - own.first_ms / 1000 > STUCK_S else None
-        return replace(row, last_commit_s=since(own.last_ms), unchanged_s=unchanged_s, rejoined_s=since(own.joined_ms))
+        unchanged_s = since(commit.first_ms) if commit.is_change or now_s - commit.first_ms / 1000 > STUCK_S else None
+        return replace(row, last_commit_s=since(commit.last_ms), unchanged_s=unchanged_s, rejoined_s=since(commit.joined_ms))
 
-    partitions = tuple(map(timed, found.partitions))
-    members = tuple(_with_sums(member, [one for one in partitions if one.member == member.member]) for member in found.members)
-    report = Description(group, found.state, found.type, found.assignor, found.coordinator, found.lag, members, partitions)
+    partitions = tuple(map(timed, description.partitions))
+    members = tuple(
+        _with_sums(member, [row for row in partitions if row.member == member.member]) for member in description.members
+    )
+    report = Description(
+        group,
+        description.state,
+        description.type,
+        description.assignor,
+        description.coordinator,
+        description.lag,
+        members,
+        partitions,
+    )
     waiting = withheld(admin, partitions) if members else {}
-    if found.type == SHARE:
+    if description.type == SHARE:
         settings = admin.shares.settings([group]).get(group, {})
-        why = [*growth_reasons(report, waiting), *share_reasons(report, admin.shares.deliveries(group), settings)]
+        findings = [*growth_reasons(report, waiting), *share_reasons(report, admin.shares.deliveries(group), settings)]
     else:
-        why = reasons(report, waiting)
-    return Explanation([one.text for one in why], report, why)
+        findings = reasons(report, waiting)
+    return Explanation([finding.text for finding in findings], report, findings)
 
 
 def _with_sums(member: Owner, partitions: Sequence[TimedLag]) -> TimedOwner:
     """Return a member with the total lag, the oldest unread record and the newest commit of its partitions."""
-    waiting = max((one.waiting_s for one in partitions if one.waiting_s is not None), default=None)
-    commit = min((one.last_commit_s for one in partitions if one.last_commit_s is not None), default=None)
+    waiting = max((row.waiting_s for row in partitions if row.waiting_s is not None), default=None)
+    commit = min((row.last_commit_s for row in partitions if row.last_commit_s is not None), default=None)
     return TimedOwner(*(*astuple(member), lag_of(partitions), waiting, commit))
 
 
-def _transactions_began_ms(admin: Admin, places: Sequence[TopicPartition]) -> dict[TopicPartition, int]:
+def _transactions_began_ms(admin: Admin, partitions: Sequence[TopicPartition]) -> dict[TopicPartition, int]:
     """Return the start time of the oldest open transaction of each partition.
 
     If no coordinator knows a transaction, the time of its last record is used.
     """
     try:
-        opened = admin.transactions.open_on(places) if places else []
+        opened = admin.transactions.open_on(partitions) if partitions else []
         owners = admin.transactions.owners(opened)
         described = admin.transactions.describe_each(set(owners.values()))
     except AdminError:
         return {}
-    times = [(described[owners[one]].began_ms if one in owners else one.last_ms, one.place) for one in opened]
-    return {place: time_ms for time_ms, place in sorted(times, reverse=True) if time_ms >= 0}
+    times = [
+        (described[owners[producer]].began_ms if producer in owners else producer.last_ms, producer.place) for producer in opened
+    ]
+    return {partition: time_ms for time_ms, partition in sorted(times, reverse=True) if time_ms >= 0}

@@ -101,20 +101,21 @@ Rows = Sequence[TimedLag]
 
 def findings(group: TimedGroup) -> list[str]:
     """Return the text of each finding about a consumer group's lag, the most important first."""
-    return [one.text for one in reasons(group)]
+    return [finding.text for finding in reasons(group)]
 
 
 def reasons(group: TimedGroup, withheld: Mapping[TopicPartition, bool] | None = None) -> list[Finding]:
     """Return the findings about a consumer group's lag, the most important first. `withheld` is as in `growth_reasons`."""
-    rows, withheld = group.partitions, withheld or {}
-    found = [*lost_records(group), *_ahead(rows), *open_transactions(rows)]
+    rows = group.partitions
+    withheld = withheld or {}
+    problems = [*lost_records(group), *_ahead(rows), *open_transactions(rows)]
     if not group.members:
-        found += _no_members(rows)
+        problems += _no_members(rows)
     else:
-        found += growth_reasons(group, withheld) or [*_rebalance(group), *_idle(group)]  # a growth explains both
-        found += _not_owned(group, [row for row in rows if row.place not in withheld])
-        found += [*_without_progress(rows), *_most_lag(group), *_without_commit(rows)]
-    return by_severity(found) or [Finding("fine", "ok", _fine(group))]
+        problems += growth_reasons(group, withheld) or [*_rebalance(group), *_idle(group)]  # a growth explains both
+        problems += _not_owned(group, [row for row in rows if row.place not in withheld])
+        problems += [*_without_progress(rows), *_most_lag(group), *_without_commit(rows)]
+    return by_severity(problems) or [Finding("fine", "ok", _fine(group))]
 
 
 def _fine(group: TimedGroup) -> str:
@@ -137,9 +138,11 @@ def lost_records(group: TimedGroup) -> list[Finding]:
 
 
 def no_leader(rows: Rows) -> Iterator[Finding]:
-    if silent := [row for row in rows if not row.has_leader]:
-        observed = f"No leader responds for {_named(silent)}, so the lag there is not known."
-        yield _about(silent, Finding("no_leader", "error", observed, command=f"quorumlog cluster explain {silent[0].place}"))
+    if leaderless := [row for row in rows if not row.has_leader]:
+        observed = f"No leader responds for {_named(leaderless)}, so the lag there is not known."
+        yield _about(
+            leaderless, Finding("no_leader", "error", observed, command=f"quorumlog cluster explain {leaderless[0].place}")
+        )
 
 
 def deleted_unread(rows: Rows) -> Iterator[Finding]:
@@ -147,7 +150,8 @@ def deleted_unread(rows: Rows) -> Iterator[Finding]:
 
     A consumer that has read a whole transaction may commit the offset of its marker, which retention deletes later.
     """
-    if not (gone := [row for row in rows if row.committed is not None and row.committed < (row.log_start or 0)]):
+    gone = [row for row in rows if row.committed is not None and row.committed < (row.log_start or 0)]
+    if not gone:
         return
     count = sum((row.log_start or 0) - (row.committed or 0) for row in gone)
     observed = f"{amount(count, 'uncommitted offset was', 'uncommitted offsets were')} deleted: {_named(gone)}."
@@ -161,14 +165,14 @@ def deleted_unread(rows: Rows) -> Iterator[Finding]:
 
 def open_transactions(rows: Rows) -> Iterator[Finding]:
     """Yield a finding if the group has reached an open transaction in any partition."""
-    if held := [row for row in rows if row.is_at_transaction]:
-        open_s = max((row.transaction_s for row in held if row.transaction_s is not None), default=None)
-        observed = f"The group has reached an open transaction in {_named(held)}."
+    if blocked := [row for row in rows if row.is_at_transaction]:
+        open_s = max((row.transaction_s for row in blocked if row.transaction_s is not None), default=None)
+        observed = f"The group has reached an open transaction in {_named(blocked)}."
         observed += " Its age is not known." if open_s is None else f" It has been open for {age(open_s)}."
         severity: Severity = "warning" if (open_s or 0) > STUCK_S else "info"
         guess = "the group reads only committed records, and waits for the end of the transaction."
         command = "quorumlog transactions list --state Ongoing"
-        yield _about(held, Finding("transaction", severity, observed, guess=guess, command=command))
+        yield _about(blocked, Finding("transaction", severity, observed, guess=guess, command=command))
 
 
 def growth_reasons(group: TimedGroup, withheld: Mapping[TopicPartition, bool]) -> list[Finding]:
@@ -215,14 +219,14 @@ def _without_progress(rows: Rows) -> Iterator[Finding]:
             is_busy = backlogs_s.get(row.member, 0) > COMPARABLE * row.still_s
             case = BUSY if is_busy else STARTING if is_new else PAUSED if row.member in backlogs_s else STUCK
             cases.setdefault(case, []).append(row)
-    for case, still in cases.items():
-        worst = max(still, key=lambda row: row.lag or 0)
+    for case, stalled in cases.items():
+        worst = max(stalled, key=lambda row: row.lag or 0)
         observed = (
             f"The offset of {worst.place} has been {worst.committed:,} for {age(worst.unchanged_s)}, although records wait. "
             f"The first is {age(worst.waiting_s)} old by its timestamp, which its producer may have set."
         )
-        others = f" Also without progress: {_named([row for row in still if row is not worst])}." if len(still) > 1 else ""
-        yield _about(still, replace(case, observed=f"{observed} {case.observed.format(worst.member)}{others}"))
+        others = f" Also without progress: {_named([row for row in stalled if row is not worst])}." if len(stalled) > 1 else ""
+        yield _about(stalled, replace(case, observed=f"{observed} {case.observed.format(worst.member)}{others}"))
 
 
 def _without_commit(rows: Rows) -> Iterator[Finding]:
@@ -234,26 +238,31 @@ def _without_commit(rows: Rows) -> Iterator[Finding]:
 
 def _most_lag(group: TimedGroup) -> Iterator[Finding]:
     """Yield a finding about the member with the most lag. That member need not be slow: it may receive the most records."""
-    member = max(group.members, key=lambda one: one.lag)
-    if not (own := [row for row in group.partitions if row.member == member.member and row.has_records]):
+    member = max(group.members, key=lambda candidate: candidate.lag)
+    member_rows = [row for row in group.partitions if row.member == member.member and row.has_records]
+    if not member_rows:
         return
     observed = f"Member {member.member} ({member.host}) has {member.lag:,} of {amount(group.lag, 'waiting record')}."
-    if all(row.unchanged_s is None for row in own) and any(row.committed is not None for row in own):
+    if all(row.unchanged_s is None for row in member_rows) and any(row.committed is not None for row in member_rows):
         observed += " Whether it advances is not known, because too few of its commits were found."
-    heaviest = max(own, key=lambda row: row.lag or 0)
+    heaviest = max(member_rows, key=lambda row: row.lag or 0)
     has_siblings = sum(row.topic == heaviest.topic for row in group.partitions) > 1
     if has_siblings and heaviest.advances and (heaviest.lag or 0) > MOST * group.lag:
-        guess, command = "this partition gets more records than the others.", f"quorumlog partitions hot {heaviest.topic}"
-        yield _about(own, Finding("slowest", "info", f"{observed} Most are in {heaviest.place}.", guess=guess, command=command))
+        guess = "this partition gets more records than the others."
+        command = f"quorumlog partitions hot {heaviest.topic}"
+        yield _about(
+            member_rows, Finding("slowest", "info", f"{observed} Most are in {heaviest.place}.", guess=guess, command=command)
+        )
     else:
-        yield _about(own, Finding("slowest", "info", observed))
+        yield _about(member_rows, Finding("slowest", "info", observed))
 
 
 # --- findings about members
 
 
 def _no_members(rows: Rows) -> Iterator[Finding]:
-    if not (waiting := [row for row in rows if row.has_records]):
+    waiting = [row for row in rows if row.has_records]
+    if not waiting:
         return
     observed = f"The group has no members, and {amount(lag_of(waiting), 'record waits', 'records wait')}.{_last_commit(rows)}"
     if any(row.advances or (row.unchanged_s is None and row.last_commit_s is not None) for row in rows):
@@ -267,29 +276,29 @@ def _rebalance(group: TimedGroup) -> Iterator[Finding]:
     if group.state in STABLE:
         return
     observed = f"The group is changing its assignment ({group.state.replace('_', ' ')})."
-    still = [row for row in group.partitions if row.stands_still and (row.rejoined_s or 0) > STUCK_S]
-    if still and not any(row.advances for row in group.partitions):
+    stalled = [row for row in group.partitions if row.stands_still and (row.rejoined_s or 0) > STUCK_S]
+    if stalled and not any(row.advances for row in group.partitions):
         guess = "a member joins and leaves again and again, or does not give up its partitions."
-        yield _about(still, Finding("rebalance", "warning", f"{observed} No progress: {_named(still)}.", guess=guess))
+        yield _about(stalled, Finding("rebalance", "warning", f"{observed} No progress: {_named(stalled)}.", guess=guess))
     else:
         yield Finding("rebalance", "info", observed)
 
 
 def _not_owned(group: TimedGroup, rows: Rows) -> Iterator[Finding]:
-    if group.state not in STABLE or not (free := [row for row in rows if row.member is None]):
+    if group.state not in STABLE or not (unassigned := [row for row in rows if row.member is None]):
         return
     guess = advice = None
-    if {row.topic for row in rows if row.member is not None}.isdisjoint(row.topic for row in free):
+    if {row.topic for row in rows if row.member is not None}.isdisjoint(row.topic for row in unassigned):
         guess = "the members no longer subscribe to this topic, or those that do have stopped."
         advice = "If the group no longer needs the topic, delete its offsets there, or they keep counting as lag."
     elif group.type == "classic":
         guess = "the partitions are new. The group's leader assigns them after its next refresh of the metadata."
-    severity: Severity = "warning" if any(row.has_records for row in free) else "info"
-    yield _about(free, Finding("not_owned", severity, f"No member reads {_named(free)}.", guess=guess, advice=advice))
+    severity: Severity = "warning" if any(row.has_records for row in unassigned) else "info"
+    yield _about(unassigned, Finding("not_owned", severity, f"No member reads {_named(unassigned)}.", guess=guess, advice=advice))
 
 
 def _idle(group: TimedGroup) -> Iterator[Finding]:
-    if group.state in STABLE and (idle := [one.member for one in group.members if not one.assigned]):
+    if group.state in STABLE and (idle := [member.member for member in group.members if not member.assigned]):
         observed = f"{len(idle):,} of {amount(len(group.members), 'member')} {'has' if len(idle) == 1 else 'have'} no partition."
         guess = None if group.partitions else "the subscribed topics do not exist, or your user may not see them."
         yield Finding("idle_members", "info", observed, guess=guess, members=idle)
@@ -302,8 +311,8 @@ def _about(rows: Rows, finding: Finding) -> Finding:
 
 
 def _last_commit(rows: Iterable[TimedLag]) -> str:
-    known = [row.last_commit_s for row in rows if row.last_commit_s is not None]
-    return f" It last committed an offset {age(min(known))} ago." if known else ""
+    ages_s = [row.last_commit_s for row in rows if row.last_commit_s is not None]
+    return f" It last committed an offset {age(min(ages_s))} ago." if ages_s else ""
 
 
 def _named(rows: Rows) -> str:

@@ -73,22 +73,22 @@ def check_health(admin: Admin, nodes_min: int = 0) -> Health:
 
 def health_of(admin: Admin, state: State, nodes_min: int = 0) -> Health:
     """Check the health of a cluster whose state was already read, requesting what else is needed. Raises AdminError."""
-    topics = [] if state.complaint else sorted({one.partition.topic for one in state.summary.not_whole})
-    found = assess(state, min_in_sync(admin, topics[:TOPICS_MAX])[0], nodes_min)
+    topics = [] if state.complaint else sorted({partition.partition.topic for partition in state.summary.not_whole})
+    health = assess(state, min_in_sync(admin, topics[:TOPICS_MAX])[0], nodes_min)
     stores = {} if state.complaint else node_states(admin, sorted(state.up), STORE)
-    (failures, unused), losses = problems_in(stores), [loss for one in stores.values() for loss in one.get("losses", ())]
-    reasons = [*found.reasons, *(f"retained records are missing in the bucket: {loss}" for loss in losses)]
+    (failures, unused), losses = problems_in(stores), [loss for store in stores.values() for loss in store.get("losses", ())]
+    reasons = [*health.reasons, *(f"retained records are missing in the bucket: {loss}" for loss in losses)]
     reasons += [f"node {node} cannot use the object store: {error}" for node, error in failures.items() if error not in losses]
     reasons += [] if state.complaint else _damaged_leaders(admin, sorted(state.up))
     warnings = [f"node {node} saves nothing to the object store: {cause}" for node, cause in unused.items()]
     warnings += [] if state.complaint else lost_replica_warnings(admin, state.up)
-    mirrors = [] if state.complaint else [one for one in visible_mirrors(admin) if one.state != ENDED or one.topics]
-    reasons += [f"mirror {one.name}: {stop}" for one in mirrors for stop in one.stops()]
-    warnings += [f"mirror {one.name}: {text}" for one in mirrors for text in _mirror_warnings(one)]
+    mirrors = [] if state.complaint else [mirror for mirror in visible_mirrors(admin) if mirror.state != ENDED or mirror.topics]
+    reasons += [f"mirror {mirror.name}: {stop}" for mirror in mirrors for stop in mirror.stops()]
+    warnings += [f"mirror {mirror.name}: {text}" for mirror in mirrors for text in _mirror_warnings(mirror)]
     warnings += _failing_subscriptions(admin, state)
     warnings += [] if state.complaint else _lost_jobs(admin, sorted(state.up))
-    lags = {one.name: MirrorLag(one.lag_records, one.lag_ms / 1000) for one in mirrors}
-    return replace(found, healthy=not reasons, reasons=reasons, warnings=warnings, mirrors=lags)
+    lags = {mirror.name: MirrorLag(mirror.lag_records, mirror.lag_ms / 1000) for mirror in mirrors}
+    return replace(health, healthy=not reasons, reasons=reasons, warnings=warnings, mirrors=lags)
 
 
 def _damaged_leaders(admin: Admin, nodes: Iterable[int]) -> list[str]:
@@ -97,9 +97,9 @@ def _damaged_leaders(admin: Admin, nodes: Iterable[int]) -> list[str]:
     The metadata does not show them: a damaged replica stays the leader if no other one is complete.
     """
     return [
-        f"node {node} leads {amount(found['led'], 'damaged partition')}, without a complete replica; its log has the names"
-        for node, found in node_states(admin, nodes, reports.DAMAGE.name).items()
-        if found["led"]
+        f"node {node} leads {amount(damage['led'], 'damaged partition')}, without a complete replica; its log has the names"
+        for node, damage in node_states(admin, nodes, reports.DAMAGE.name).items()
+        if damage["led"]
     ]
 
 
@@ -111,9 +111,11 @@ def _failing_subscriptions(admin: Admin, state: State) -> list[str]:
 
 def _lost_jobs(admin: Admin, nodes: Iterable[int]) -> list[str]:
     """Return a warning if records were deleted in the last day before their share group finished them."""
-    found = node_states(admin, nodes, reports.LOSSES.name).values()
-    losses = [one for some in found for one in msgspec.convert(some, list[reports.Loss]) if one.age_s < LOSS_SHOWN_S]
-    names = sorted({f"{one.group} (up to {amount(one.offsets, 'record')} of {one.topic})" for one in losses})
+    node_reports = node_states(admin, nodes, reports.LOSSES.name).values()
+    losses = [
+        loss for report in node_reports for loss in msgspec.convert(report, list[reports.Loss]) if loss.age_s < LOSS_SHOWN_S
+    ]
+    names = sorted({f"{loss.group} (up to {amount(loss.offsets, 'record')} of {loss.topic})" for loss in losses})
     return [f"records were deleted before their share group finished them: {some_of(names)}"] if names else []
 
 
@@ -130,8 +132,10 @@ def _mirror_warnings(mirror: Status) -> list[str]:
 
 def min_in_sync(admin: Admin, topics: Iterable[str]) -> tuple[dict[str, int], list[AdminError]]:
     """Return `min.insync.replicas` of each topic, and the errors for topics that are deleted or hidden from the user."""
-    found, errors = partly(lambda: admin.configs.describe_all(map(Resource.topic, topics), [MIN_IN_SYNC]))
-    values = {topic.name: int(one[MIN_IN_SYNC].value or 1) for topic, one in found.items() if MIN_IN_SYNC in one}
+    described, errors = partly(lambda: admin.configs.describe_all(map(Resource.topic, topics), [MIN_IN_SYNC]))
+    values = {
+        topic.name: int(settings[MIN_IN_SYNC].value or 1) for topic, settings in described.items() if MIN_IN_SYNC in settings
+    }
     return values, list(errors.values())
 
 
@@ -141,12 +145,17 @@ def assess(state: State, least: Mapping[str, int], nodes_min: int = 0) -> Health
     `least` has `min.insync.replicas` by topic, as far as it is known. New replicas of a move that are not in sync yet do not make
     the cluster unhealthy.
     """
-    summary, ill = state.summary, state.summary.not_whole
-    leaderless = [one.partition for one in ill if one.leader is None]
-    lacking = {one.partition: [node for node in _settled(one, state) if node not in one.in_sync] for one in ill}
-    missing = {place: nodes for place, nodes in lacking.items() if nodes}
+    summary = state.summary
+    degraded = state.summary.not_whole
+    leaderless = [entry.partition for entry in degraded if entry.leader is None]
+    lacking = {
+        entry.partition: [node for node in _expected_replicas(entry, state) if node not in entry.in_sync] for entry in degraded
+    }
+    missing = {partition: nodes for partition, nodes in lacking.items() if nodes}
     refusing = [
-        one.partition for one in ill if len(one.in_sync) < min(least.get(one.partition.topic, 0), len(_settled(one, state)))
+        entry.partition
+        for entry in degraded
+        if len(entry.in_sync) < min(least.get(entry.partition.topic, 0), len(_expected_replicas(entry, state)))
     ]
     conditions = {node.id: node.state for node in summary.nodes}
     # Servers that do not list brokers out of service still name them as replicas.
@@ -176,12 +185,12 @@ def assess(state: State, least: Mapping[str, int], nodes_min: int = 0) -> Health
         leaderless=leaderless,
         under_min_in_sync=refusing,
         under_replicated=missing,
-        moving={place: move.to for place, move in state.moves.items()},
+        moving={partition: move.to for partition, move in state.moves.items()},
         slow=state.slow,
     )
 
 
-def _settled(one: PartitionState, state: State) -> list[int]:
+def _expected_replicas(partition_state: PartitionState, state: State) -> list[int]:
     """Return the replicas that are expected to be in sync: all but those that a move is adding."""
-    move = state.moves.get(one.partition)
-    return [node for node in one.replicas if not move or node not in move.adding]
+    move = state.moves.get(partition_state.partition)
+    return [node for node in partition_state.replicas if not move or node not in move.adding]

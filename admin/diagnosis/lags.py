@@ -25,14 +25,14 @@ def counted_lags(admin: Admin, coordinators: Mapping[str, int | None]) -> dict[s
             groups[node].append(group)
     if not groups or not admin.features.is_quorumlog():
         return {}
-    found = defaultdict[str, dict[TopicPartition, int]](dict)
-    for items in in_parallel(lambda node: _of_node(admin, node, groups[node]), list(groups)):
-        for one in items:
-            found[one["group"]] |= {TopicPartition(one["topic"], number): records for number, records in one["records"]}
-    return dict(found)
+    lags = defaultdict[str, dict[TopicPartition, int]](dict)
+    for items in in_parallel(lambda node: _lags_from_node(admin, node, groups[node]), list(groups)):
+        for lag in items:
+            lags[lag["group"]] |= {TopicPartition(lag["topic"], number): records for number, records in lag["records"]}
+    return dict(lags)
 
 
-def _of_node(admin: Admin, node: int, groups: list[str]) -> list[GroupLag]:
+def _lags_from_node(admin: Admin, node: int, groups: list[str]) -> list[GroupLag]:
     """Request the lags of groups from their coordinator: all at once if permitted, otherwise group by group."""
 
     def report(resource: Resource) -> list[GroupLag] | None:
@@ -40,8 +40,8 @@ def _of_node(admin: Admin, node: int, groups: list[str]) -> list[GroupLag]:
         return if_permitted(lambda: admin.configs.state(resource, LAGS.name, node=node, timeout_s=TIMEOUT_S) or [])
 
     try:
-        if len(groups) > 1 and (found := report(Resource.broker(node))) is not None:
-            return found
+        if len(groups) > 1 and (lags := report(Resource.broker(node))) is not None:
+            return lags
         return [item for group in groups[:SINGLE_REQUESTS_MAX] for item in report(Resource.group(group)) or ()]
     except AdminError:  # the differences of the offsets are still an upper bound
         return []

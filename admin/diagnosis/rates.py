@@ -70,28 +70,32 @@ def take_snapshot(admin: Admin) -> Snapshot:
 
     Partitions whose leader does not respond are left out. Raises AdminError.
     """
-    leaders = {place: leader for topic in admin.topics.all().values() for place, leader in topic.leaders().items()}
+    leaders = {partition: leader for topic in admin.topics.all().values() for partition, leader in topic.leaders().items()}
     ends = known_offsets(admin, leaders, LATEST)
-    return Snapshot(time.monotonic(), ends, leaders, {one.group: one.lag for one in summaries(admin)})
+    return Snapshot(time.monotonic(), ends, leaders, {summary.group: summary.lag for summary in summaries(admin)})
 
 
 def rates(before: Snapshot, after: Snapshot) -> Rates:
     """Compute write rates and lag trends between two snapshots. A partition that is not in the first snapshot has no rate yet."""
     seconds = after.time_s - before.time_s
     assert seconds > 0, seconds
-    written = {place: max(0, end - before.ends.get(place, end)) / seconds for place, end in after.ends.items()}
+    written = {tp: max(0, end - before.ends.get(tp, end)) / seconds for tp, end in after.ends.items()}
     nodes = dict.fromkeys(sorted(set(after.leaders.values())), 0.0)
-    for place, rate in written.items():
-        nodes[after.leaders[place]] += rate
-    heaviest = sorted(written.items(), key=lambda one: (-one[1], one[0]))
+    for tp, rate in written.items():
+        nodes[after.leaders[tp]] += rate
+    heaviest = sorted(written.items(), key=lambda entry: (-entry[1], entry[0]))
     return Rates(
         seconds=round(seconds, 2),
         records_per_s=round(sum(written.values()), 1),
         nodes=[NodeRate(node, round(rate, 1)) for node, rate in nodes.items()],
-        partitions=[PartitionRate(f"{one[0]}:{one[1]}", after.leaders[one], round(rate, 1)) for one, rate in heaviest if rate],
+        partitions=[
+            PartitionRate(f"{partition[0]}:{partition[1]}", after.leaders[partition], round(rate, 1))
+            for partition, rate in heaviest
+            if rate
+        ],
         groups=[
             _group(group, lag, (lag - before.lags.get(group, lag)) / seconds)
-            for group, lag in sorted(after.lags.items(), key=lambda one: (-one[1], one[0]))
+            for group, lag in sorted(after.lags.items(), key=lambda entry: (-entry[1], entry[0]))
         ],
     )
 

@@ -50,7 +50,8 @@ def of_address(text: str) -> str | None:
 
 def _of_resource(acl: Acl) -> str | None:
     """Describe a likely mistake in an ACL's resource name, or return None."""
-    name, is_prefix = acl.resource_name, acl.pattern_type is PatternType.PREFIXED
+    name = acl.resource_name
+    is_prefix = acl.pattern_type is PatternType.PREFIXED
     if name == WILDCARD:
         return "with --prefix, * means only names that begin with *; leave --prefix out" if is_prefix else None
     if acl.resource_type is ResourceType.USER and not (name.startswith("User:") or (is_prefix and "User:".startswith(name))):
@@ -58,6 +59,6 @@ def _of_resource(acl: Acl) -> str | None:
     if name.endswith(WILDCARD):
         return f"{of_name(name)}; for the names that begin with {name.rstrip('.*')!r}, write that with --prefix"
     # Subjects of the registry have the permissions of a topic of their name, so not every other character is a mistake.
-    if acl.resource_type is ResourceType.TOPIC and (found := re.search(r"[,?\s]", name)):
-        return f"no topic has {found[0]!r} in its name, as {name!r} has"
+    if acl.resource_type is ResourceType.TOPIC and (invalid := re.search(r"[,?\s]", name)):
+        return f"no topic has {invalid[0]!r} in its name, as {name!r} has"
     return of_name(name)

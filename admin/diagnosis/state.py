@@ -92,14 +92,16 @@ def read_state(admin: Admin) -> State:
     """
     transport = admin.transport
     transport.renew_contact()
-    metadata, brokers, contact = admin.metadata(), list(admin.nodes.all().values()), transport.contact()
+    metadata = admin.metadata()
+    brokers = list(admin.nodes.all().values())
+    contact = transport.contact()
     answers = in_parallel(lambda broker: transport.responds(broker.address, PROBE_TIMEOUT_S), brokers)
     responding = {broker.id for broker, responds in zip(brokers, answers, strict=True) if responds}
     if contact.controller is None:  # there is none, or the user may not describe the cluster
         controller = None if contact.complaint else metadata.controller
         summary = summarize(metadata, brokers, responding, controller, has_quorum=contact.complaint is None)
         return State(summary, contact.complaint, topics=metadata.topics)
-    uncounted = [one.id for one in members_of(admin.quorum.response(), ()) if one.role == "uncounted"]
+    uncounted = [member.id for member in members_of(admin.quorum.response(), ()) if member.role == "uncounted"]
     summary = summarize(metadata, brokers, responding, contact.controller, uncounted=uncounted)
     return State(summary, None, admin.moves.all(), metadata.topics, admin.nodes.on_probation())
 
@@ -120,16 +122,18 @@ def summarize(
     conditions = {broker: _condition(broker, responding) for broker in sorted(brokers, key=lambda broker: broker.id)}
     lost = set() if has_quorum else {broker.id for broker, condition in conditions.items() if condition != "up"}
     topics = sorted(metadata.topics.values(), key=lambda topic: (topic.name.startswith(INTERNAL), topic.name))
-    partitions = [_partition(topic.name, one, lost) for topic in topics for one in topic.partitions]
+    partitions = [_partition(topic.name, partition, lost) for topic in topics for partition in topic.partitions]
     return Summary(
         cluster_id=metadata.cluster_id,
         controller=controller,
         topics=len(topics),
         partitions=len(partitions),
-        under_replicated=sum(len(one.in_sync) < len(one.replicas) for one in partitions),
-        leaderless=sum(one.leader is None for one in partitions),
+        under_replicated=sum(len(partition.in_sync) < len(partition.replicas) for partition in partitions),
+        leaderless=sum(partition.leader is None for partition in partitions),
         nodes=[_node(broker, condition, partitions) for broker, condition in conditions.items()],
-        not_whole=[one for one in partitions if len(one.in_sync) < len(one.replicas) or one.leader is None],
+        not_whole=[
+            partition for partition in partitions if len(partition.in_sync) < len(partition.replicas) or partition.leader is None
+        ],
         uncounted_voters=uncounted,
     )
 
@@ -140,9 +144,11 @@ def _condition(broker: Broker, responding: Collection[int]) -> Condition:
     return "down" if broker.is_fenced else "no answer"
 
 
-def _partition(topic: str, one: Partition, lost: set[int]) -> PartitionState:
-    leader = None if one.leader in lost else one.leader
-    return PartitionState(TopicPartition(topic, one.number), leader, one.replicas, sorted(set(one.in_sync) - lost))
+def _partition(topic: str, partition: Partition, lost: set[int]) -> PartitionState:
+    leader = None if partition.leader in lost else partition.leader
+    return PartitionState(
+        TopicPartition(topic, partition.number), leader, partition.replicas, sorted(set(partition.in_sync) - lost)
+    )
 
 
 def _node(broker: Broker, condition: Condition, partitions: Sequence[PartitionState]) -> NodeState:
@@ -150,7 +156,7 @@ def _node(broker: Broker, condition: Condition, partitions: Sequence[PartitionSt
         broker.id,
         broker.address,
         condition,
-        leads=sum(one.leader == broker.id for one in partitions),
-        replicas=sum(broker.id in one.replicas for one in partitions),
-        in_sync=sum(broker.id in one.in_sync for one in partitions),
+        leads=sum(partition.leader == broker.id for partition in partitions),
+        replicas=sum(broker.id in partition.replicas for partition in partitions),
+        in_sync=sum(broker.id in partition.in_sync for partition in partitions),
     )

@@ -24,16 +24,16 @@ def subscription_warnings(admin: Admin, state: State) -> list[str]:
         return []
     try:
         subscriptions = if_offered(lambda: visible_subscriptions(admin)) or []
-        running = [one.name for one in subscriptions if one.state == RUNNING]
+        running = [candidate.name for candidate in subscriptions if candidate.state == RUNNING]
         groups = partly(lambda: admin.groups.find_each(running))[0] if running else {}
     except AdminError as error:
         return [f"the push subscriptions cannot be read: {error}"]
     unserved = {name for name, group in groups.items() if group is None or not group.members}
     names = defaultdict[str, list[str]](list)
-    for one in subscriptions:
-        if cause := _cause(one, has_gateway=one.name not in unserved):
-            names[cause].append(one.name)
-    return [f"subscription{'s' * (len(some) > 1)} {some_of(some)}: {cause}" for cause, some in names.items()]
+    for subscription in subscriptions:
+        if cause := _cause(subscription, has_gateway=subscription.name not in unserved):
+            names[cause].append(subscription.name)
+    return [f"subscription{'s' * (len(affected) > 1)} {some_of(affected)}: {cause}" for cause, affected in names.items()]
 
 
 def _cause(subscription: Subscription, *, has_gateway: bool) -> str | None:

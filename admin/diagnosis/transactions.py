@@ -28,18 +28,26 @@ def barriers(admin: Admin) -> tuple[list[Barrier], dict[TopicPartition, AdminErr
     Raises AdminError.
     """
     topics = admin.topics.all().values()
-    led = {place for topic in topics for place in topic.leaders()}
-    found, errors = partly(lambda: admin.transactions.producers_by_place(led))
-    errors |= {place: AdminError(f"{place} has no leader") for topic in topics for place in topic.places() if place not in led}
-    opened = [one for producers in found.values() for one in producers if one.start_offset is not None]
+    led = {partition for topic in topics for partition in topic.leaders()}
+    by_partition, errors = partly(lambda: admin.transactions.producers_by_place(led))
+    errors |= {
+        partition: AdminError(f"{partition} has no leader")
+        for topic in topics
+        for partition in topic.places()
+        if partition not in led
+    }
+    opened = [producer for producers in by_partition.values() for producer in producers if producer.start_offset is not None]
     if not opened:
         return [], errors
     owners = admin.transactions.owners(opened)
-    ends, _ = partly(lambda: admin.topics.offsets({one.place for one in opened}, LATEST))
-    return [Barrier(one, owners.get(one), ends.get(one.place)) for one in opened], errors
+    ends, _ = partly(lambda: admin.topics.offsets({producer.place for producer in opened}, LATEST))
+    return [Barrier(producer, owners.get(producer), ends.get(producer.place)) for producer in opened], errors
 
 
 def readers_of(admin: Admin, places: Iterable[TopicPartition]) -> Mapping[TopicPartition, Mapping[str, int]]:
     """Return the committed offset of each group in these partitions. Groups that the user may not describe are omitted."""
     commits, _ = partly(lambda: admin.groups.commits(admin.groups.all()))
-    return {place: {group: held[place].offset for group, held in commits.items() if place in held} for place in places}
+    return {
+        partition: {group: offsets[partition].offset for group, offsets in commits.items() if partition in offsets}
+        for partition in places
+    }

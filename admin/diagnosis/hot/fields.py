@@ -55,9 +55,9 @@ class _Field:
         self.keys += encoded == key
         if not text:
             return
-        place = zlib.crc32(encoded)
-        self.partitions[place % len(self.partitions)] += 1
-        self.slots[(place >> 7) % SLOTS] = 1  # other bits than those that select the partition
+        checksum = zlib.crc32(encoded)
+        self.partitions[checksum % len(self.partitions)] += 1
+        self.slots[(checksum >> 7) % SLOTS] = 1  # other bits than those that select the partition
         self.values.add(text)
         if self.checked < CHECKED_MAX:
             self.checked += 1
@@ -82,41 +82,45 @@ class Fields:
         """Count one record and, if its value is a JSON object, the values of its fields."""
         self.records += 1
         try:
-            found = json.loads(value or b"null")
+            document = json.loads(value or b"null")
         except (ValueError, RecursionError):
             return
-        if isinstance(found, dict):
+        if isinstance(document, dict):
             self.objects += 1
-            self._add(found, key)
+            self._add(document, key)
 
-    def _add(self, found: Mapping[str, object], key: bytes | None) -> None:
-        for name, content in found.items():
-            one = self._fields.get(name)
-            if one is None:
+    def _add(self, document: Mapping[str, object], key: bytes | None) -> None:
+        for name, content in document.items():
+            statistics = self._fields.get(name)
+            if statistics is None:
                 if len(self._fields) == FIELDS_MAX:
                     continue
-                one = self._fields[name] = _Field([0] * self._partition_count)
+                statistics = self._fields[name] = _Field([0] * self._partition_count)
             if isinstance(content, str | int | float):
-                one.add(str(content), key)
+                statistics.add(str(content), key)
 
     def candidates(self) -> list[Candidate]:
         """Return each field's evaluation as a key, the one that spreads the records most evenly first."""
-        found = [_candidate(name, one, self.records, self.objects) for name, one in self._fields.items() if one.values.total]
-        return sorted(found, key=lambda one: one.largest_partition)
+        candidates = [
+            _candidate(name, statistics, self.records, self.objects)
+            for name, statistics in self._fields.items()
+            if statistics.values.total
+        ]
+        return sorted(candidates, key=lambda candidate: candidate.largest_partition)
 
 
-def _candidate(name: str, one: _Field, records: int, objects: int) -> Candidate:
-    (heaviest,) = one.values.heaviest(1)
-    empty = records - one.values.total
+def _candidate(name: str, statistics: _Field, records: int, objects: int) -> Candidate:
+    (heaviest,) = statistics.values.heaviest(1)
+    empty = records - statistics.values.total
     return Candidate(
         field=name,
-        values=min(one.distinct(), one.values.total),
+        values=min(statistics.distinct(), statistics.values.total),
         heaviest=heaviest.item,
         heaviest_share=heaviest.count / records,
         empty_share=empty / records,
-        largest_partition=(max(one.partitions) + empty / len(one.partitions)) / records,
-        is_key=one.keys == objects,
-        is_fit=2 * one.unfit < one.checked and one.values.total >= REPEATS_MIN * one.distinct(),
+        largest_partition=(max(statistics.partitions) + empty / len(statistics.partitions)) / records,
+        is_key=statistics.keys == objects,
+        is_fit=2 * statistics.unfit < statistics.checked and statistics.values.total >= REPEATS_MIN * statistics.distinct(),
     )
 
 
@@ -124,9 +128,13 @@ def proposed(candidates: Sequence[Candidate], partition_count: int) -> list[str]
     """Return the names of up to three fields that would be better keys: they spread records evenly, and look like identifiers."""
     if partition_count == 1:
         return []
-    even = [one for one in candidates if one.is_fit and not one.is_key and one.largest_partition <= even_limit(partition_count)]
-    best = min((_rank(one.field) for one in even), default=0)
-    return [one.field for one in even if _rank(one.field) == best][:PROPOSED_MAX]
+    even = [
+        candidate
+        for candidate in candidates
+        if candidate.is_fit and not candidate.is_key and candidate.largest_partition <= even_limit(partition_count)
+    ]
+    best = min((_rank(candidate.field) for candidate in even), default=0)
+    return [candidate.field for candidate in even if _rank(candidate.field) == best][:PROPOSED_MAX]
 
 
 def _rank(name: str) -> int:

@@ -50,8 +50,8 @@ class SpaceSaving(Generic[Item]):
 
     def heaviest(self, count: int) -> list[Heavy[Item]]:
         """Return the `count` items with the highest estimated weight, in descending order."""
-        found = heapq.nlargest(count, self._counts.items(), key=lambda one: one[1])
-        return [Heavy(item, weight, self._errors[item]) for item, weight in found]
+        largest = heapq.nlargest(count, self._counts.items(), key=lambda entry: entry[1])
+        return [Heavy(item, weight, self._errors[item]) for item, weight in largest]
 
     def _drop_lightest(self) -> int:
         """Remove the item with the lowest count, and return that count."""

@@ -83,18 +83,18 @@ def examine(
     About `sample` records are read, and no offset is committed. With `by_bytes`, keys are weighted by the size of their records.
     With `by_field`, the fields of JSON values are compared as alternative keys.
     """
-    found = spans(admin, admin.topics.describe(topic).places(), since)
-    tally = _Tally(by_bytes, Fields(len(found)) if by_field else None)
+    partition_spans = spans(admin, admin.topics.describe(topic).places(), since)
+    tally = _Tally(by_bytes, Fields(len(partition_spans)) if by_field else None)
     with Reader(admin.servers, SETTINGS) as reader:
-        for piece in pieces(found, sample):
+        for piece in pieces(partition_spans, sample):
             for message in reader.read(piece):
                 tally.add(message.partition() or 0, message.key(), message.value())
-    return _report(topic, {place.partition: one.count for place, one in found.items()}, tally)
+    return _report(topic, {tp.partition: span.count for tp, span in partition_spans.items()}, tally)
 
 
 def proposal(report: Report) -> list[str]:
     """Return sentences that suggest a better key, to be printed after the verdict."""
-    is_hot = any(one.is_hot for one in report.partitions)
+    is_hot = any(share.is_hot for share in report.partitions)
     if not report.sampled:
         return []
     if report.proposed is None:
@@ -103,7 +103,7 @@ def proposal(report: Report) -> list[str]:
         return ["The values are no JSON objects: there are no fields to compare."]
     if not report.proposed:
         return ["No field of the values would be a better key."] if is_hot else []
-    shares = {one.field: one.empty_share for one in report.fields}
+    shares = {candidate.field: candidate.empty_share for candidate in report.fields}
     empty = [
         f"{name} is empty in {shares[name]:.1%} of the records: send these without a key."
         for name in report.proposed
@@ -113,17 +113,19 @@ def proposal(report: Report) -> list[str]:
 
 
 def _report(topic: str, counts: Mapping[int, int], tally: _Tally) -> Report:
-    loads, sampled = _loads(counts, tally), tally.records.total()
-    limit, weight = hot_limit(len(loads)), tally.sizes.total() if tally.weighs_bytes else sampled
-    keys = [_heavy_key(*one.item, _share(one.count, weight)) for one in tally.keys.heaviest(KEYS_SHOWN)]
+    loads = _loads(counts, tally)
+    sampled = tally.records.total()
+    limit = hot_limit(len(loads))
+    weight = tally.sizes.total() if tally.weighs_bytes else sampled
+    keys = [_heavy_key(*heavy.item, _share(heavy.count, weight)) for heavy in tally.keys.heaviest(KEYS_SHOWN)]
     candidates = None if tally.fields is None else tally.fields.candidates()
     return Report(
         topic=topic,
         records=sum(counts.values()),
         sampled=sampled,
         partitions=[
-            Share(one.partition, counts[one.partition], one.records, one.bytes, max(one.records, one.bytes) > limit)
-            for one in loads
+            Share(load.partition, counts[load.partition], load.records, load.bytes, max(load.records, load.bytes) > limit)
+            for load in loads
         ],
         keys=keys,
         without_key=_share(tally.without_key, sampled),
@@ -140,7 +142,8 @@ def _heavy_key(key: bytes, partition: int, share: float) -> HeavyKey:
 def _loads(counts: Mapping[int, int], tally: _Tally) -> list[Load]:
     """Return each partition's share of the records and bytes. The bytes are extrapolated from the sample."""
     sizes = {number: count * _share(tally.sizes[number], tally.records[number]) for number, count in counts.items()}
-    records, size = sum(counts.values()), sum(sizes.values())
+    records = sum(counts.values())
+    size = sum(sizes.values())
     return [Load(number, _share(count, records), _share(sizes[number], size)) for number, count in sorted(counts.items())]
 
 

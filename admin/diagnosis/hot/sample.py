@@ -13,12 +13,12 @@ def pieces(found: Mapping[TopicPartition, Span], wanted: int) -> list[dict[Topic
 
     Each item of the result has one range per partition. If there are no more than `wanted` records, all are read.
     """
-    filled = {place: one for place, one in found.items() if one.count}
-    total = sum(one.count for one in filled.values())
+    filled = {partition: span for partition, span in found.items() if span.count}
+    total = sum(span.count for span in filled.values())
     if total <= wanted:
         return [filled]
     return [
-        {place: _piece(one, index, -(-one.count * wanted // (total * PIECES))) for place, one in filled.items()}
+        {partition: _piece(span, index, -(-span.count * wanted // (total * PIECES))) for partition, span in filled.items()}
         for index in range(PIECES)
     ]
 

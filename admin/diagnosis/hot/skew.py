@@ -43,8 +43,10 @@ def verdict(loads: Sequence[Load], keys: Sequence[HeavyKey], sampled: int) -> li
         return ["The topic has one partition: keys make no difference."]
     if sampled < RECORDS_MIN:
         return [f"Too few records for a verdict: {sampled}."]
-    fair, limit = 1 / len(loads), hot_limit(len(loads))
-    by_records, by_bytes = max(loads, key=lambda one: one.records), max(loads, key=lambda one: one.bytes)
+    fair = 1 / len(loads)
+    limit = hot_limit(len(loads))
+    by_records = max(loads, key=lambda load: load.records)
+    by_bytes = max(loads, key=lambda load: load.bytes)
     if by_records.records > limit:
         times = by_records.records / fair
         return [
@@ -62,12 +64,12 @@ def verdict(loads: Sequence[Load], keys: Sequence[HeavyKey], sampled: int) -> li
 
 def _cause(hot: Load, keys: Sequence[HeavyKey]) -> str:
     """Return a sentence that blames a hot partition on one key, on a few keys, or on the producer."""
-    here = [one for one in keys if one.partition == hot.partition]
+    here = [key for key in keys if key.partition == hot.partition]
     if here and here[0].share >= HEAVY * hot.records:
         return (
             f"The key {here[0].hex or repr(here[0].key)} alone makes up {here[0].share:.1%} of the sample. "
             "All records of a key go to one partition, so more partitions do not help: the records need another key."
         )
-    if sum(one.share for one in here) >= HEAVY * hot.records:
+    if sum(key.share for key in here) >= HEAVY * hot.records:
         return f"No single key has half of its records, but {len(here)} keys together do. Guess: there are too few busy keys."
     return "No single key has half of its records, nor do the heaviest keys together. Guess: the producer selects the partition."
