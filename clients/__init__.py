@@ -1,4 +1,6 @@
-"""What services need beyond a Kafka client. It uses confluent-kafka and aiokafka unmodified, and admin/'s policy of retries.
+"""Libraries for services: exactly-once consumers, projections and retries.
 
-Change here: what all of it shares.
+They use confluent-kafka and aiokafka unmodified, and the retry policy of admin/.
+
+Change here: what these libraries share.
 """

@@ -1,4 +1,4 @@
-"""Checks stored positions for a program that has only the settings of its Kafka client.
+"""Checks that stored consumer positions are still valid in a topic's log, given only the settings of a Kafka client.
 
 `Admin` cannot use all settings of librdkafka, for example Kerberos or `oauth_cb`. In that case, librdkafka itself requests the
 topic id and validates the leader epoch. It cannot request the lineage.
@@ -37,12 +37,15 @@ log = logging.getLogger(__name__)
 
 
 def impatient_admin(servers: Servers | Mapping[str, Any]) -> Admin:
-    """It makes one attempt, so that a partition without a leader does not delay the others. Raises InvalidInput."""
+    """Create an admin client that makes one attempt per request, so that a leaderless partition does not delay the others.
+
+    Raises InvalidInput.
+    """
     return Admin(servers, timeout_s=0, needs_quorum=False, client_id=CLIENT_ID)
 
 
 def outcomes_of(admin: Admin, topic: str, positions: Mapping[int, StoredPosition]) -> Outcomes:
-    """The result of `resume` for each partition, or its error."""
+    """Check stored positions against the cluster, and return for each partition where to continue, or the error."""
     try:
         found, errors = partly(lambda: resume(admin, topic, positions))
     except AdminError as error:
@@ -51,7 +54,10 @@ def outcomes_of(admin: Admin, topic: str, positions: Mapping[int, StoredPosition
 
 
 class Histories:
-    """For confluent-kafka's settings. One thread uses it, and closes it."""
+    """A checker of stored consumer positions that connects with confluent-kafka's settings.
+
+    It uses `Admin` if it can, and otherwise librdkafka. One thread uses it, and closes it.
+    """
 
     def __init__(self, settings: Mapping[str, Any]) -> None:
         self._settings = {name: value for name, value in settings.items() if name not in NOT_SHARED}
@@ -63,12 +69,12 @@ class Histories:
             self._admin.close()
 
     def topic_id(self, topic: str) -> str:
-        """Raises AdminError."""
+        """Request the current id of a topic, in hexadecimal. Raises AdminError."""
         admin = self._usable_admin(topic)
         return admin.topics.describe(topic).id.hex if admin else self._described_id(topic)
 
     def resume(self, topic: str, positions: Mapping[int, StoredPosition]) -> Outcomes:
-        """As `outcomes_of`."""
+        """Check stored positions against the cluster, and return for each partition where to continue, or the error."""
         try:
             admin = self._usable_admin(topic)
             return outcomes_of(admin, topic, positions) if admin else self._probe(topic, positions)
@@ -76,7 +82,7 @@ class Histories:
             return dict.fromkeys(positions, error)
 
     def _usable_admin(self, topic: str) -> Admin | None:
-        """None if only librdkafka reaches the cluster. Raises Unavailable while neither does."""
+        """Return the admin client, or None if only librdkafka can reach the cluster. Raises Unavailable while neither can."""
         if not self._is_decided and self._connect() is not None:
             self._described_id(topic)
             if (error := self._connect()) is not None:
@@ -85,6 +91,7 @@ class Histories:
         return self._admin
 
     def _connect(self) -> AdminError | None:
+        """Try to create and connect the admin client. Return the error, or None on success."""
         try:
             admin = impatient_admin({"security.protocol": "PLAINTEXT", **self._settings})
             admin.transport.contact()
@@ -98,6 +105,7 @@ class Histories:
         return AdminClient({**self._settings, **clients.QUIET})
 
     def _described_id(self, topic: str) -> str:
+        """Request a topic's id through librdkafka, in hexadecimal."""
         with _as_unavailable():
             self._client.poll(0)  # it renews a token
             request = self._client.describe_topics(TopicCollection([topic]), request_timeout=TIMEOUT_S)
@@ -105,6 +113,7 @@ class Histories:
         return f"{found.get_most_significant_bits() % 2**64:016x}{found.get_least_significant_bits() % 2**64:016x}"
 
     def _probe(self, topic: str, positions: Mapping[int, StoredPosition]) -> Outcomes:
+        """Check stored positions through librdkafka alone, by their topic id and leader epoch."""
         topic_id = self._described_id(topic)
         own = {number: one._replace(topic_id=topic_id) for number, one in positions.items() if one.topic_id in ("", topic_id)}
         with _as_unavailable(), contextlib.closing(clients.consumer(self._settings, {}, PROBING)) as consumer:
@@ -113,7 +122,10 @@ class Histories:
 
 
 def _validate(consumer: confluent_kafka.Consumer, topic: str, positions: Mapping[int, StoredPosition]) -> Outcomes:
-    """librdkafka validates the epoch of a seek, which is possible only after the first response for the partition."""
+    """Check the leader epoch of each position by seeking to it, and return where to continue, or the error.
+
+    librdkafka validates the epoch of a seek, which is possible only after the first response for the partition.
+    """
     consumer.assign([confluent_kafka.TopicPartition(topic, number, OFFSET_END) for number in positions])
     found: Outcomes = {}
     sought, deadline = set[int](), time.monotonic() + TIMEOUT_S

@@ -1,6 +1,6 @@
 """Processes each record once: its effect and the offset are stored in the same transaction of a database.
 
-`Consumer` and `AsyncConsumer` are the calls for services. `is_first` serves consumers of other kinds.
+`Consumer` and `AsyncConsumer` are the entry points for services. `is_first` serves consumers of other kinds.
 
 Change here: how a partition gets its owner; which databases can store offsets.
 """

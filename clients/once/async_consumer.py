@@ -1,4 +1,4 @@
-"""The same as `Consumer` for asyncio services: on aiokafka, with SQLAlchemy's asynchronous engines and sessions.
+"""The exactly-once consumer for asyncio services, built on aiokafka and SQLAlchemy's asynchronous engines and sessions.
 
     async def bill(connection, records):
         for record in records:
@@ -50,19 +50,20 @@ log = logging.getLogger(__name__)
 
 
 def settings_of(settings: Mapping[str, Any], group: str) -> dict[str, Any]:
+    """Return the aiokafka settings with those that this consumer needs. Raises OnceError if the user's conflict with them."""
     ours = {"group_id": group, "enable_auto_commit": False, "auto_offset_reset": "none"}
     return {"isolation_level": "read_committed", **with_fixed(settings, ours)}
 
 
 def behind(claim: Claim, records: Sequence[ConsumerRecord]) -> StoredPosition:
-    """The position behind records that were read in the leader epoch of the claim."""
+    """Return the position after the last of these records, which were read in the leader epoch of the claim."""
     return claim.known._replace(offset=records[-1].offset + 1, epoch_offset=records[-1].offset + 1)
 
 
 class AsyncConsumer(BaseConsumer, ConsumerRebalanceListener):  # type: ignore[misc]  # aiokafka has no types
-    """Awaits a function with a transaction and some records of one partition, and stores their offset in the same transaction.
+    """An asyncio consumer that processes each record exactly once, by storing its offset in the handler's transaction.
 
-    `async with` opens and closes it.
+    It awaits the handler with a database transaction and some records of one partition. `async with` opens and closes it.
     """
 
     _log = log
@@ -80,7 +81,9 @@ class AsyncConsumer(BaseConsumer, ConsumerRebalanceListener):  # type: ignore[mi
         records_max: int = RECORDS_MAX,
         retry_s: float = RETRY_S,
     ) -> None:
-        """`database` is an AsyncEngine or an async_sessionmaker of SQLAlchemy, and `settings` are aiokafka's.
+        """Configure the consumer, without connecting yet.
+
+        `database` is an AsyncEngine or an async_sessionmaker of SQLAlchemy, and `settings` are aiokafka's.
 
         The other arguments are those of `Consumer`.
         """
@@ -112,7 +115,7 @@ class AsyncConsumer(BaseConsumer, ConsumerRebalanceListener):  # type: ignore[mi
             self._admin.close()
 
     async def _prepare(self) -> None:
-        """The same as `SqlStore.prepare`."""
+        """Create the tables if they are missing. Continue without histories if only their table is unusable."""
         if await self._error_of(tables.check) is None:
             return
         refusal = await self._error_of(tables.create_tables)
@@ -123,6 +126,7 @@ class AsyncConsumer(BaseConsumer, ConsumerRebalanceListener):  # type: ignore[mi
             log.warning(history_table.MISSING, refusal or missing)
 
     async def _error_of(self, function: Callable[..., object], *arguments: object) -> Exception | None:
+        """Run a function in a transaction, and return its exception, or None if it succeeds."""
         try:
             await self._in_transaction(function, *arguments)
         except Exception as error:  # drivers have different errors for a missing table
@@ -135,7 +139,10 @@ class AsyncConsumer(BaseConsumer, ConsumerRebalanceListener):  # type: ignore[mi
             await self.step(handle)
 
     async def step(self, handle: AsyncHandler, timeout_s: float = 1.0) -> int:
-        """The same as `Consumer.step`."""
+        """Wait up to `timeout_s` for records, and process them in one transaction per partition.
+
+        Return the number of records whose transactions were committed.
+        """
         await self._notice_moves()
         await self._claim_again()
         try:
@@ -163,6 +170,7 @@ class AsyncConsumer(BaseConsumer, ConsumerRebalanceListener):  # type: ignore[mi
         return count
 
     async def _process(self, claim: Claim, records: Sequence[ConsumerRecord], handle: AsyncHandler) -> int:
+        """Handle one partition's records and store its offset in one transaction. Return their number, or 0 after a rollback."""
         position = behind(claim, records)
         next_offset = position.offset
         try:
@@ -194,6 +202,7 @@ class AsyncConsumer(BaseConsumer, ConsumerRebalanceListener):  # type: ignore[mi
         return self._ownership.on_failed(partition, time.monotonic())
 
     async def _notice_moves(self) -> None:
+        """Periodically read the stored offsets, to detect those that `move_to` has changed."""
         if self._moves.has_passed():
             with unless_unavailable():
                 self._ownership.on_offsets(await self._in_transaction(tables.offsets_of, self._group), time.monotonic())
@@ -222,12 +231,13 @@ class AsyncConsumer(BaseConsumer, ConsumerRebalanceListener):  # type: ignore[mi
         return await asyncio.to_thread(confirmed, claims.values(), partial(outcomes_of, self._admin))
 
     async def _in_same_epoch(self, waiting: Mapping[Partition, tuple[Claim | None, Sequence[ConsumerRecord]]]) -> set[Partition]:
-        """The partitions whose leaders still have the topic id and the epoch of their claims, and so have sent these records."""
+        """Return the partitions whose leaders still have the topic id and epoch of the claim, and so have sent these records."""
         read = {partition: claim.at(behind(claim, records)) for partition, (claim, records) in waiting.items() if claim}
         claims, _ = await self._confirmed(read)
         return {partition for partition, claim in claims.items() if claim == read[partition]}
 
     def _continue(self, claim: Claim) -> None:
+        """Resume reading a claimed partition at its offset, or forget it if it is no longer assigned."""
         partition = TopicPartition(*claim.partition)
         if partition in self._consumer.assignment():
             self._consumer.seek(partition, claim.offset)
@@ -245,7 +255,10 @@ class AsyncConsumer(BaseConsumer, ConsumerRebalanceListener):  # type: ignore[mi
         return await self._in_transaction(tables.begin_at, self._group, partition, first, self._has_histories)
 
     async def _begin_at_the_ends(self, topic: str) -> None:
-        """Once for the whole topic: a partition that is added later has only newer records."""
+        """Store the current end offsets as the starting point of a topic's partitions.
+
+        This is done once for the whole topic: a partition that is added later has only newer records.
+        """
         with self._requesting_ends(topic):
             if not (numbers := self._consumer.partitions_for_topic(topic)):
                 raise KafkaError(f"the partitions of topic {topic} are not known yet")
@@ -258,7 +271,10 @@ class AsyncConsumer(BaseConsumer, ConsumerRebalanceListener):  # type: ignore[mi
             return result
 
     async def on_partitions_assigned(self, assigned: Collection[TopicPartition]) -> None:
-        """aiokafka calls this. Until the database has said where to continue, nothing is read."""
+        """Claim newly assigned partitions in the database, and read each from its stored offset. aiokafka calls this.
+
+        A partition stays paused until it is claimed.
+        """
         for one in assigned:
             self._consumer.seek(one, 0)
             self._consumer.pause(one)
@@ -266,19 +282,20 @@ class AsyncConsumer(BaseConsumer, ConsumerRebalanceListener):  # type: ignore[mi
             self._on_unclaimed(partition, error)
 
     async def on_partitions_revoked(self, revoked: Collection[TopicPartition]) -> None:
-        """aiokafka calls this."""
+        """Forget the claims of revoked partitions. aiokafka calls this."""
         for one in revoked:
             self._ownership.on_revoked((*one,))
             self._reported.pop(one, None)
 
     async def _report(self, *, is_last: bool = False) -> None:
-        """The offsets to the group, for tools that show its lag. They are never read."""
+        """Periodically commit the offsets to the Kafka group, so that tools can show its lag. The consumer never reads them."""
         if self._reported and (is_last or self._reporting.has_passed()):
             offsets, self._reported = self._reported, {}
             with contextlib.suppress(KafkaError):
                 await self._consumer.commit(offsets)
 
     async def _forget(self) -> None:
+        """Periodically delete the event ids that are older than `remember`."""
         if self._by_event_id and self._forgetting.has_passed():
             with unless_unavailable():
                 await self._in_transaction(forget, self._group, self._remember)

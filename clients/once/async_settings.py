@@ -21,7 +21,7 @@ class _WithContext(Security):
 
 
 def servers_of(settings: Mapping[str, Any]) -> Servers | None:
-    """None for a login without a password: GSSAPI or OAUTHBEARER."""
+    """Translate aiokafka's settings into addresses and credentials for `Admin`. Return None for GSSAPI and OAUTHBEARER."""
     security = _WithContext(
         protocol=settings.get("security_protocol", "PLAINTEXT"),
         mechanism=settings.get("sasl_mechanism", "PLAIN"),

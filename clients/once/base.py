@@ -25,19 +25,19 @@ Errors = dict[Partition, Exception]
 
 
 class Stop(Protocol):
-    """A `threading.Event`, for instance."""
+    """A signal that ends a consumer's loop, such as a `threading.Event`."""
 
     def is_set(self) -> bool: ...
 
 
 class Interval:
-    """Decides when periodic work is due: at once, and then after each interval."""
+    """A timer for periodic work, which is due at once and then after each interval."""
 
     def __init__(self, seconds: float) -> None:
         self._seconds, self._due_at = seconds, 0.0
 
     def has_passed(self) -> bool:
-        """Whether the work is due. If so, the next interval begins."""
+        """Return whether the work is due, and if so start the next interval."""
         if time.monotonic() < self._due_at:
             return False
         self._due_at = time.monotonic() + self._seconds
@@ -45,7 +45,7 @@ class Interval:
 
 
 def with_fixed(settings: Mapping[str, Any], fixed: Mapping[str, Any]) -> dict[str, Any]:
-    """Add the settings that a consumer depends on. Raises OnceError if the user has chosen other values."""
+    """Return the user's settings with the `fixed` ones added. Raises OnceError if the user has set other values for them."""
     if conflicts := sorted(name for name in fixed.keys() & settings.keys() if settings[name] != fixed[name]):
         raise OnceError(f"the setting {conflicts[0]} is decided by this consumer; remove it")
     return {**settings, **fixed}
@@ -53,7 +53,7 @@ def with_fixed(settings: Mapping[str, Any], fixed: Mapping[str, Any]) -> dict[st
 
 @contextmanager
 def noting(errors: Errors, partition: Partition) -> Iterator[None]:
-    """Keep the error of one partition, so that the others continue."""
+    """Catch an exception of the block and store it in `errors` under the partition, so that other partitions continue."""
     try:
         yield
     except Exception as error:
@@ -63,7 +63,10 @@ def noting(errors: Errors, partition: Partition) -> Iterator[None]:
 def confirmed(
     claims: Iterable[Claim], resume: Callable[[str, Mapping[int, StoredPosition]], Outcomes]
 ) -> tuple[dict[Partition, Claim], Errors]:
-    """The claims at the positions where their logs continue, and the errors of the others. One `resume` for each topic."""
+    """Check the claims' positions with the cluster, and return the confirmed claims and the errors of the others.
+
+    Each confirmed claim has the position at which its log continues. `resume` is called once for each topic.
+    """
     by_topic: dict[str, dict[int, Claim]] = {}
     for claim in claims:
         by_topic.setdefault(claim.partition[0], {})[claim.partition[1]] = claim
@@ -80,14 +83,14 @@ def confirmed(
 
 
 class BaseConsumer(ABC):
-    """The state of one consumer. `Consumer` describes the arguments."""
+    """The state and error handling that `Consumer` and `AsyncConsumer` share. `Consumer` describes the arguments."""
 
     _log: logging.Logger
 
     def __init__(
         self, group: str, start: Start, by_event_id: bool, remember: timedelta, records_max: int, retry_s: float
     ) -> None:
-        """Raises OnceError."""
+        """Validate and store the arguments. Raises OnceError."""
         if start not in get_args(Start):
             raise OnceError(f"start is {start!r}; allowed are 'earliest' and 'latest'")
         if not 1 <= records_max <= 1_000_000:
@@ -101,11 +104,14 @@ class BaseConsumer(ABC):
 
     @abstractmethod
     def _set_aside(self, partition: Partition) -> float:
-        """Pause a partition until it is claimed again. Returns for how many seconds it has failed."""
+        """Pause a partition until it is claimed again, and return for how many seconds it has been failing."""
 
     @contextmanager
     def _requesting_ends(self, topic: str) -> Iterator[None]:
-        """After a failure, the topic's other partitions fail at once. Each would otherwise wait for the same missing leader."""
+        """Guard a request for a topic's end offsets: after a failure, further attempts fail at once for a few seconds.
+
+        Otherwise each partition of the topic would wait for the same missing leader.
+        """
         if time.monotonic() < self._ends_due_at.get(topic, 0.0):
             raise TimeoutError(f"the end offsets of topic {topic} are not known yet")
         try:
@@ -115,7 +121,7 @@ class BaseConsumer(ABC):
             raise
 
     def _on_error(self, partition: Partition, error: Exception) -> None:
-        """Raise the error again, unless another attempt can help."""
+        """Pause the partition for a retry, or raise the error if it is permanent or has lasted longer than `retry_s`."""
         if isinstance(error, GapError):  # if the caller continues, so do the other partitions
             self._set_aside(partition)
         if not isinstance(error, Fenced) and not is_passing(error):
@@ -126,12 +132,13 @@ class BaseConsumer(ABC):
         self._log.warning("%s-%s: the records are tried again: %s", *partition, error)
 
     def _on_unclaimed(self, partition: Partition, error: Exception) -> None:
-        """Let a newly assigned partition wait. An error that does not pass is raised by the next step."""
+        """Schedule another claim of a newly assigned partition whose claim failed. The next step raises a permanent error."""
         self._ownership.on_failed(partition, time.monotonic())
         self._failure = self._failure if is_passing(error) else error
         self._log.warning("%s-%s cannot be claimed yet: %s", *partition, error)
 
     def _raise_failure(self) -> None:
+        """Raise and clear the error that was saved for the next step, if there is one."""
         if self._failure:
             failure, self._failure = self._failure, None
             raise failure

@@ -1,4 +1,4 @@
-"""A consumer on confluent-kafka whose offsets are in the database of its effects.
+"""The exactly-once consumer on confluent-kafka. It stores its offsets in the same database as its effects.
 
     def bill(connection, records):
         for record in records:
@@ -55,7 +55,10 @@ log = logging.getLogger(__name__)
 
 
 def settings_of(settings: Mapping[str, Any], group: str) -> dict[str, Any]:
-    """librdkafka's. The group receives the offsets, too, so that tools can show its lag; they are never read."""
+    """Return the librdkafka settings with those that this consumer needs. Raises OnceError if the user's conflict with them.
+
+    Offsets are also committed to the group, so that tools can show its lag. The consumer never reads them.
+    """
     ours = {
         "group.id": group,
         "enable.auto.offset.store": False,
@@ -67,7 +70,7 @@ def settings_of(settings: Mapping[str, Any], group: str) -> dict[str, Any]:
 
 
 def is_cooperative(settings: Mapping[str, Any]) -> bool:
-    """Whether rebalances move single partitions: librdkafka then expects other calls."""
+    """Return whether the settings select incremental rebalances, for which librdkafka expects other calls."""
     return settings.get("group.protocol") == "consumer" or "cooperative" in settings.get("partition.assignment.strategy", "")
 
 
@@ -78,21 +81,24 @@ def partition_of(message: Message) -> Partition:
 
 
 def next_offset_of(last: Message) -> int:
-    """The last message of a partition is a record, or the notice that its end is reached."""
+    """Return the offset to read after `last`, which is either a record or an end-of-partition event."""
     offset = last.offset()
     assert offset is not None
     return offset if last.error() else offset + 1
 
 
 def place_of(partition: Partition, claim: Claim | None) -> TopicPartition:
-    """Where librdkafka continues. What arrives before a partition is claimed is dropped."""
+    """Return the position at which librdkafka should read a partition: the claim's offset, or the end if there is no claim.
+
+    Records that arrive before a partition is claimed are dropped.
+    """
     if claim is None:
         return TopicPartition(*partition, OFFSET_END)
     return TopicPartition(*partition, claim.offset, leader_epoch=claim.position.exact_epoch)
 
 
 def failure_of(message: Message, error: KafkaError) -> Exception | None:
-    """What must be raised. Other errors pass by themselves, and librdkafka tries again."""
+    """Return the exception to raise for a polled error, or log it and return None if librdkafka will retry."""
     if error.code() in OUT_OF_RANGE:
         return GapError(*partition_of(message))
     if error.fatal() or error.code() in REFUSALS:
@@ -102,9 +108,9 @@ def failure_of(message: Message, error: KafkaError) -> Exception | None:
 
 
 class Consumer(BaseConsumer):
-    """Calls a function with a transaction and some records of one partition, and stores their offset in the same transaction.
+    """A consumer that processes each record exactly once, by storing its offset in the handler's database transaction.
 
-    One thread uses it. `close` leaves the group.
+    It calls the handler with a transaction and some records of one partition. One thread uses it. `close` leaves the group.
     """
 
     _log = log
@@ -129,8 +135,8 @@ class Consumer(BaseConsumer):
         settings      confluent-kafka's: where the cluster is, and how to authenticate
         start         where to begin a topic for which the database has no offset: `earliest` or `latest`
         by_event_id   also skip records whose header `event-id` was processed in the last `remember`
-        records_max   in one transaction
-        retry_s       for how long a failing database is tried again. Then its error is raised.
+        records_max   the most records in one transaction
+        retry_s       how long to retry a failing database before its error is raised
         """
         super().__init__(group, start, by_event_id, remember, records_max, retry_s)
         self._rebalances = 0
@@ -163,9 +169,9 @@ class Consumer(BaseConsumer):
             self.step(handle)
 
     def step(self, handle: Handler, timeout_s: float = 1.0) -> int:
-        """Wait up to this time for records, and process those that are there: one transaction for each partition.
+        """Wait up to `timeout_s` for records, and process them in one transaction per partition.
 
-        Returns the number of records whose transactions are committed.
+        Return the number of records whose transactions were committed.
         """
         self._notice_moves()
         self._claim_again()
@@ -186,7 +192,10 @@ class Consumer(BaseConsumer):
                     self._set_aside(partition)
 
     def _receive(self, timeout_s: float) -> list[Message]:
-        """Wait for one message, and take those that are there, too. One call would wait for `records_max` of them."""
+        """Wait for one message, and return it with those that are already available.
+
+        A single call of `consume` would wait for `records_max` messages.
+        """
         first = self._consumer.consume(1, timeout_s)
         if not first:
             return []
@@ -200,7 +209,7 @@ class Consumer(BaseConsumer):
         return more
 
     def _process_all(self, waiting: dict[Partition, list[Message]], handle: Handler) -> int:
-        """Removes what is processed."""
+        """Process each partition's messages and remove them from `waiting`. Return the number of committed records."""
         self._raise_failure()
         self._has_read |= bool(waiting)
         if self._has_read and self._topic_checks.has_passed():
@@ -215,6 +224,7 @@ class Consumer(BaseConsumer):
         return count
 
     def _process(self, partition: Partition, messages: Sequence[Message], handle: Handler) -> int:
+        """Handle one partition's records and store its offset in one transaction. Return the number of committed records."""
         claim = self._ownership.claim_of(partition)
         records = [message for message in messages if not message.error()]
         if claim is None or not (records or next_offset_of(messages[-1]) > claim.offset):
@@ -239,22 +249,27 @@ class Consumer(BaseConsumer):
         return self._ownership.on_failed(partition, time.monotonic())
 
     def _report(self, partition: Partition, next_offset: int) -> None:
-        """To the group, for tools that show its lag. librdkafka sends it every few seconds."""
+        """Pass an offset to librdkafka, which commits it to the group every few seconds, for tools that show the lag."""
         with contextlib.suppress(KafkaException):  # the partition is being revoked
             self._consumer.store_offsets(offsets=[TopicPartition(*partition, next_offset)])
 
     def _forget(self) -> None:
+        """Periodically delete the event ids that are older than `remember`."""
         if self._by_event_id and self._forgetting.has_passed():
             with unless_unavailable():
                 self._store.forget(self._group, self._remember)
 
     def _notice_moves(self) -> None:
+        """Periodically read the stored offsets, to detect those that `move_to` has changed."""
         if self._moves.has_passed():
             with unless_unavailable():
                 self._ownership.on_offsets(self._store.offsets(self._group), time.monotonic())
 
     def _notice_other_topics(self) -> None:
-        """librdkafka notices a truncation, but knows a topic only by its name. The next claim decides about another topic."""
+        """Pause the partitions whose topic id has changed, so that their next claim checks the position again.
+
+        librdkafka detects a truncation, but identifies a topic only by its name.
+        """
         claims, ids = self._ownership.claims(), {}
         for topic in sorted({claim.partition[0] for claim in claims}):
             with contextlib.suppress(AdminError):
@@ -286,7 +301,7 @@ class Consumer(BaseConsumer):
         return {partition: claim for partition, claim in claims.items() if partition not in errors}, errors | unconfirmed
 
     def _continue_at(self, place: TopicPartition) -> None:
-        """Raises KafkaException if the partition is not assigned."""
+        """Seek to an offset and resume reading the partition. Raises KafkaException if the partition is not assigned."""
         try:
             self._consumer.seek(place)
         except KafkaException:  # librdkafka has stopped to read it, because the former offset was not in the log
@@ -298,7 +313,10 @@ class Consumer(BaseConsumer):
         self._consumer.resume([place])
 
     def _place_of(self, assigned: TopicPartition, changed: TopicPartition) -> TopicPartition:
-        """Where to continue with an assigned partition. One that waits is claimed later, and gets its offset then."""
+        """Return the position of an assigned partition for a new assignment, in which only `changed` moves.
+
+        A partition that is waiting gets its offset when it is claimed.
+        """
         partition = (assigned.topic, assigned.partition)
         if partition == (changed.topic, changed.partition):
             return changed
@@ -308,7 +326,11 @@ class Consumer(BaseConsumer):
         return self._store.claim(self._group, partition, lambda: self._first_offset(partition))
 
     def _first_offset(self, partition: Partition) -> int:
-        """`latest` stores the ends of the whole topic, once. A partition that is added later has only newer records."""
+        """Return the log start offset, at which a partition without a stored offset begins.
+
+        With `latest`, first store the end offsets of the whole topic, once. They take precedence. A partition that is added later
+        has only newer records.
+        """
         if self._start == "latest":
             with self._requesting_ends(topic := partition[0]):
                 self._store.begin_topic(self._group, topic, lambda: self._ends(topic))
@@ -316,7 +338,7 @@ class Consumer(BaseConsumer):
         return int(low)
 
     def _ends(self, topic: str) -> dict[int, int]:
-        """Raises KafkaException."""
+        """Request the end offset of each partition of a topic. Raises KafkaException."""
         described = self._consumer.list_topics(topic, timeout=REQUEST_TIMEOUT_S).topics[topic]
         if described.error:
             raise KafkaException(described.error)
@@ -327,7 +349,7 @@ class Consumer(BaseConsumer):
         return {one.partition: one.offset for one in ends}
 
     def _on_assign(self, consumer: confluent_kafka.Consumer, assigned: Sequence[TopicPartition]) -> None:
-        """Without an offset, librdkafka would continue at that of the group."""
+        """Claim newly assigned partitions, and assign them at their stored offsets instead of those of the Kafka group."""
         self._rebalances += 1
         partitions = [(one.topic, one.partition) for one in assigned]
         claims, errors = self._claim_all(partitions)

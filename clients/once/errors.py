@@ -1,4 +1,4 @@
-"""The errors of this package, and which errors of a database pass by themselves."""
+"""The errors of this package, and the distinction between transient and permanent errors of a database."""
 
 import contextlib
 from collections.abc import Iterator
@@ -7,22 +7,28 @@ GONE = "its records were deleted before they were processed, the cluster has los
 
 
 class OnceError(Exception):
-    """What is wrong, in one sentence."""
+    """The base class of the exactly-once consumer's errors. The message names the problem in one sentence."""
 
 
 class Fenced(OnceError):
-    """Another process owns the partition now, or `move_to` has changed its offset. The transaction was rolled back."""
+    """The error when another process has claimed the partition, or `move_to` has changed its offset.
+
+    The transaction was rolled back.
+    """
 
     def __init__(self, consumer: str, partition: tuple[str, int]) -> None:
         super().__init__(f"{partition[0]}-{partition[1]} of consumer {consumer!r} has another owner, or another offset")
 
 
 class Unconfirmed(OnceError):
-    """The cluster cannot confirm a position now. The consumer waits without a limit, as it does for a leader."""
+    """The error when the cluster cannot confirm a stored position now. The consumer retries without a time limit."""
 
 
 class GapError(OnceError):
-    """The log does not continue at the stored offset. `offset` is the first one whose record was lost, if that is known."""
+    """The error when the log does not continue at the stored offset, for example because records were deleted or lost.
+
+    `offset` is that of the first lost record, if it is known.
+    """
 
     def __init__(self, topic: str, partition: int, cause: str = GONE, offset: int | None = None) -> None:
         self.topic, self.partition, self.offset = topic, partition, offset
@@ -38,11 +44,11 @@ PASSING = {
     Unconfirmed.__name__,
     *("KafkaException", "KafkaError"),  # confluent-kafka and aiokafka: a partition without a leader, for example
 }
-"""Names, so that no driver needs to be imported."""
+"""The class names of transient errors. They are compared by name, so that no driver needs to be imported."""
 
 
 def is_passing(error: BaseException) -> bool:
-    """Whether the same transaction may succeed soon."""
+    """Return whether an error is transient, so that the same transaction may succeed soon."""
     cause = getattr(error, "orig", None) or error  # SQLAlchemy wraps the errors of drivers
     if name := getattr(cause, "sqlite_errorname", None):  # SQLite's OperationalError is also that of a missing table
         return str(name).startswith(("SQLITE_BUSY", "SQLITE_LOCKED"))
@@ -51,7 +57,7 @@ def is_passing(error: BaseException) -> bool:
 
 @contextlib.contextmanager
 def unless_unavailable() -> Iterator[None]:
-    """For work that is repeated anyway: errors that pass by themselves are ignored."""
+    """Suppress transient errors in a block of periodic work, which is repeated anyway."""
     try:
         yield
     except Exception as error:

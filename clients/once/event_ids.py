@@ -1,4 +1,4 @@
-"""Event ids that a consumer has processed: for events that are in the log more than once, or come another way."""
+"""Stores the event ids that a consumer has processed, to skip events that are in the log twice or also arrive another way."""
 
 import hashlib
 import time
@@ -13,7 +13,9 @@ LENGTH_MAX = 255
 
 
 def is_first(target: Any, consumer: str, event_id: str | bytes) -> bool:
-    """Whether `consumer` sees this event for the first time. Call it in the transaction of the effect. The caller commits.
+    """Record an event id, and return whether `consumer` sees it for the first time.
+
+    Call it in the transaction of the effect. The caller commits.
 
     `target` is a SQLAlchemy session or connection, or a DB-API connection. If another open transaction has stored the same id,
     the call waits for its end.
@@ -23,14 +25,14 @@ def is_first(target: Any, consumer: str, event_id: str | bytes) -> bool:
 
 
 def forget(target: Any, consumer: str, older_than: timedelta) -> int:
-    """Delete the ids that were stored longer ago. Returns their number. The caller commits."""
+    """Delete a consumer's event ids that are older than `older_than`, and return their number. The caller commits."""
     before_ms = int((time.time() - older_than.total_seconds()) * 1000)
     statement = "DELETE FROM quorumlog_events WHERE consumer = :consumer AND seen_ms < :before_ms"
     return int(execute(target, statement, {"consumer": consumer, "before_ms": before_ms}).rowcount)
 
 
 def event_id_of(headers: Any) -> EventId:
-    """The last `event-id` in the headers of a record, or None. With a scope, it is SCOPE:ID."""
+    """Return the last `event-id` header of a record, or None. If the record has a scope, the result is SCOPE:ID."""
     last = dict(list(headers or ()))
     event_id: EventId = last.get(HEADER)
     if event_id and (scope := last.get(SCOPE_HEADER)):
@@ -39,7 +41,7 @@ def event_id_of(headers: Any) -> EventId:
 
 
 def stored_id(event_id: str | bytes) -> str:
-    """The id itself, or its hash if a column of text could change it: long ids, binary ones, spaces at an end."""
+    """Return an event id as it is stored: unchanged, or hashed if it is long, binary or has spaces at an end."""
     data = event_id if isinstance(event_id, bytes) else event_id.encode()
     text = data.decode(errors="replace")
     if len(text) <= LENGTH_MAX and text.isprintable() and text == text.strip() and "\ufffd" not in text:

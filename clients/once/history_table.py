@@ -1,4 +1,4 @@
-"""The table that has the history of each row of `quorumlog_offsets`: its topic id and leader epoch.
+"""Stores the history of each offset in `quorumlog_offsets`: its topic id and leader epoch.
 
 It is a table of its own, so that an upgrade alters nothing. A history counts only if it has the `owner_epoch` and the offset of
 its row. `move_to` and the processes of earlier versions change only that row, and so discard the history.
@@ -25,7 +25,10 @@ MISSING = (
 
 
 def take_over(target: Any, consumer: str, claim: Claim) -> Claim:
-    """Add the history of the previous owner to a claim, in the transaction of that claim."""
+    """Return the claim with the previous owner's history, and store that history under the new owner epoch.
+
+    Call it in the transaction of the claim.
+    """
     row = row_of(consumer, claim.partition)
     found = execute(target, f"SELECT owner_epoch, history FROM quorumlog_histories {ROW}", row).fetchone()
     if found is not None and found[0] == claim.epoch - 1:
@@ -39,6 +42,9 @@ def take_over(target: Any, consumer: str, claim: Claim) -> Claim:
 
 
 def store(target: Any, consumer: str, claim: Claim, offset: int) -> None:
-    """In the transaction that stores this offset. It changes nothing if the partition has another owner."""
+    """Store the history of `offset`, unless the partition has another owner.
+
+    Call it in the transaction that stores the offset.
+    """
     values = {**row_of(consumer, claim.partition), "epoch": claim.epoch, "history": claim.history(offset)}
     execute(target, f"UPDATE quorumlog_histories SET history = :history {ROW} AND owner_epoch = :epoch", values)

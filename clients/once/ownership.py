@@ -1,4 +1,4 @@
-"""Which partitions this process owns, and when it claims a partition again. Decisions without I/O.
+"""Tracks which partitions this process owns, and decides when to claim one again. It does no I/O.
 
 claimed ── records processed ──▶ claimed, with the next offset
    │ ▲
@@ -24,32 +24,37 @@ Partition = tuple[str, int]
 
 @dataclass(frozen=True, slots=True)
 class Claim:
-    """What the database said when this process became the owner, and how far the process has come since then."""
+    """This process's ownership of a partition in the database: its owner epoch, and the next offset to process."""
 
     partition: Partition
-    epoch: int  # counts the owners
+    epoch: int  # grows with each claim or `move_to`; the database refuses writes with an older one
     offset: int  # of the next record
-    known: StoredPosition = NO_HISTORY  # its own offset does not count
+    known: StoredPosition = NO_HISTORY  # the last known topic id and leader epoch; `offset` above overrides its offset
 
     @property
     def position(self) -> StoredPosition:
+        """The next offset to process, with its topic id and leader epoch."""
         return self.known.advanced(self.offset)
 
     def at(self, position: StoredPosition) -> Self:
+        """Return a copy of the claim that is moved to `position`."""
         return replace(self, offset=position.offset, known=position)
 
     def history(self, offset: int | None = None) -> str:
-        """As it is stored with this offset, or with the present one: JSON with the fields of a StoredPosition."""
+        """Return the JSON to store with `offset` (by default the current one): the fields of a StoredPosition."""
         return json.dumps(self.position if offset is None else self.known.advanced(offset))
 
     def with_history(self, text: str | bytes) -> Self:
-        """A history that was stored with another offset is ignored."""
+        """Return the claim with the topic id and leader epoch from a stored history, unless that belongs to another offset."""
         position = StoredPosition(*json.loads(text))
         return self.at(position) if position.offset == self.offset else self
 
 
 class Ownership:
-    """The partitions that the group has assigned to this process. Times are seconds of any monotonic clock."""
+    """The state of each partition assigned to this process: claimed, or waiting to be claimed again.
+
+    Times are seconds of any monotonic clock.
+    """
 
     def __init__(self) -> None:
         self._claims: dict[Partition, Claim] = {}
@@ -58,7 +63,7 @@ class Ownership:
         self._failed_since: dict[Partition, float] = {}
 
     def claim_of(self, partition: Partition) -> Claim | None:
-        """None if the partition waits, or is not assigned: its records are to be dropped."""
+        """Return the claim of a partition, or None if it is waiting or not assigned. Its records must then be dropped."""
         return self._claims.get(partition)
 
     def claims(self) -> list[Claim]:
@@ -69,7 +74,7 @@ class Ownership:
         self._claims[claim.partition] = claim
 
     def on_processed(self, partition: Partition, next_offset: int, known: StoredPosition = NO_HISTORY) -> None:
-        """The transaction is committed."""
+        """Advance a partition's claim after its transaction was committed, and reset its backoff."""
         claim = self._claims[partition]
         assert next_offset > claim.offset, (claim, next_offset)
         self._claims[partition] = Claim(partition, claim.epoch, next_offset, known)
@@ -77,7 +82,9 @@ class Ownership:
         self._failed_since.pop(partition, None)
 
     def on_failed(self, partition: Partition, now: float) -> float:
-        """The transaction was rolled back, or it is unknown whether it was. Returns for how many seconds this has been so.
+        """Drop a partition's claim, schedule the next attempt, and return for how many seconds it has been failing.
+
+        Its transaction was rolled back, or the outcome is unknown.
 
         The pause doubles. Otherwise two processes that both believe to be the owner could fence each other without end. During a
         pause, one of them learns that the group has excluded it.
@@ -88,7 +95,7 @@ class Ownership:
         return now - self._failed_since.setdefault(partition, now)
 
     def on_offsets(self, stored: Mapping[Partition, int], now: float) -> None:
-        """What the database has. If `move_to` has changed an offset, its partition is due at once."""
+        """Compare the claims with the stored offsets, and make a partition due at once if `move_to` has changed its offset."""
         for partition, claim in list(self._claims.items()):
             if stored.get(partition, claim.offset) != claim.offset:
                 del self._claims[partition]
@@ -99,5 +106,5 @@ class Ownership:
             of_partition.pop(partition, None)
 
     def due(self, now: float) -> Iterator[Partition]:
-        """The partitions to claim again."""
+        """Yield the partitions whose pause is over, and which should be claimed again."""
         yield from sorted(partition for partition, until in self._waiting.items() if until <= now)

@@ -18,17 +18,20 @@ from quorumlog.clients.once.transaction import Transaction
 
 
 class RedisStore:
-    """For one Redis server. In a Redis Cluster, a transaction cannot change keys of several slots."""
+    """A store of offsets and event ids in a single Redis server.
+
+    Redis Cluster is not supported: there, a transaction cannot change keys of several slots.
+    """
 
     def __init__(self, client: Any, remember: timedelta) -> None:
-        """`client` is a `redis.Redis`. Event ids are kept for as long as `remember` says."""
+        """Use `client`, a `redis.Redis`, and keep event ids for the duration `remember`."""
         self._client, self._remember = client, remember
 
     def prepare(self) -> None:
         self._client.ping()
 
     def close(self) -> None:
-        """The client belongs to the caller."""
+        """Do nothing: the Redis client belongs to the caller."""
 
     def claim(self, consumer: str, partition: Partition, first: Callable[[], int]) -> Claim:
         key = key_of(consumer, partition)
@@ -53,7 +56,10 @@ class RedisStore:
 
     @contextlib.contextmanager
     def advance(self, consumer: str, claim: Claim, next_offset: int, event_ids: Sequence[EventId] = ()) -> Iterator[Transaction]:
-        """The pipeline collects commands, and executes them together. WATCH refuses them if a watched key has changed."""
+        """Yield a pipeline for the effects, and execute it together with the new offset and event ids.
+
+        Raises Fenced if the partition has another owner. WATCH makes the execution fail if a watched key has changed meanwhile.
+        """
         key = key_of(consumer, claim.partition)
         events = [None if one is None else f"quorumlog:events:{consumer}:{stored_id(one)}" for one in event_ids]
         with self._client.pipeline(transaction=True) as pipeline:
@@ -75,15 +81,15 @@ class RedisStore:
             pipeline.execute()
 
     def offsets(self, consumer: str) -> dict[Partition, int]:
-        """A consumer notices `move_to` at its next record or claim."""
+        """Return no offsets. With Redis, a consumer detects `move_to` only at its next record or claim."""
         return {}
 
     def forget(self, consumer: str, older_than: timedelta) -> None:
-        """Redis deletes the keys."""
+        """Do nothing: Redis expires the keys of event ids."""
 
 
 def move(client: Any, consumer: str, partition: Partition, offset: int) -> bool:
-    """False if the consumer has never read the partition."""
+    """Set a consumer's offset in Redis, and fence the current owner. Return False if it has never read the partition."""
     if not client.hexists(key := key_of(consumer, partition), "offset"):
         return False
     with client.pipeline(transaction=True) as pipeline:

@@ -11,12 +11,12 @@ ROW = "WHERE consumer = :consumer AND topic = :topic AND partition_ = :partition
 
 
 def row_of(consumer: str, partition: tuple[str, int]) -> dict[str, object]:
-    """The values of ROW."""
+    """Return the parameters for ROW, the WHERE clause that selects a consumer's row for one partition."""
     return {"consumer": consumer, "topic": partition[0], "partition_": partition[1]}
 
 
 def execute(target: Any, statement: str, values: Mapping[str, object] | None = None) -> Any:
-    """Values are written as `:name`. Returns something with `rowcount`, `fetchone` and `fetchall`."""
+    """Execute SQL with `:name` parameters on a SQLAlchemy or DB-API target, and return its result or cursor."""
     if not hasattr(target, "cursor"):
         from sqlalchemy import text
 
@@ -28,14 +28,17 @@ def execute(target: Any, statement: str, values: Mapping[str, object] | None = N
 
 
 def insert_new(target: Any, table: str, values: Mapping[str, object]) -> bool:
-    """Insert a row unless its key exists. Waits for an open transaction that has inserted the same key."""
+    """Insert a row unless its key exists, and return whether it was inserted.
+
+    This waits for an open transaction that has inserted the same key.
+    """
     row = f"INTO {table} ({', '.join(values)}) VALUES ({', '.join(f':{name}' for name in values)})"
     statement = f"INSERT IGNORE {row}" if kind_of(target) == "mysql" else f"INSERT {row} ON CONFLICT DO NOTHING"
     return bool(execute(target, statement, values).rowcount == 1)
 
 
 def kind_of(target: Any) -> str:
-    """postgresql, mysql (also for MariaDB) or sqlite, of anything that `execute` accepts."""
+    """Return the SQL dialect of a connection or session: postgresql, mysql (also for MariaDB) or sqlite."""
     if hasattr(target, "cursor"):
         roots = {_root_of(one) for one in type(target).__mro__}
         return "sqlite" if "sqlite3" in roots else "mysql" if roots & MYSQL_DRIVERS else "postgresql"
@@ -44,7 +47,7 @@ def kind_of(target: Any) -> str:
 
 
 def commits_by_itself(target: Any) -> bool:
-    """Whether the UPDATE that was just executed is in no transaction."""
+    """Return whether a connection is in autocommit mode. Call it right after an UPDATE."""
     connection = driver = target
     if not hasattr(target, "cursor"):
         pooled = (target.connection() if hasattr(target, "get_bind") else target).connection
@@ -57,6 +60,7 @@ def commits_by_itself(target: Any) -> bool:
 
 
 def _has_qmarks(connection: Any) -> bool:
+    """Return whether the connection's driver uses `?` as its placeholder."""
     modules = [sys.modules.get(_root_of(one)) for one in type(connection).__mro__]
     return "qmark" in [getattr(module, "paramstyle", None) for module in modules]
 

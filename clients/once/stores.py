@@ -20,13 +20,16 @@ log = logging.getLogger(__name__)
 
 
 class Store(Protocol):
-    """Every method can raise the errors of the database."""
+    """The interface of a database that stores offsets in one transaction with the effects.
+
+    Every method can raise the errors of the database.
+    """
 
     def prepare(self) -> None:
         """Create the tables if they do not exist."""
 
     def claim(self, consumer: str, partition: Partition, first: Callable[[], int]) -> Claim:
-        """Become the owner of a partition. `first` says where a new consumer begins."""
+        """Become the owner of a partition, and return the claim. `first` returns the offset to use if none is stored."""
 
     def settle(self, consumer: str, claim: Claim) -> None:
         """Store the position that the cluster has confirmed, unless the partition has another owner."""
@@ -37,10 +40,10 @@ class Store(Protocol):
     def advance(
         self, consumer: str, claim: Claim, next_offset: int, event_ids: Sequence[EventId] = ()
     ) -> contextlib.AbstractContextManager[Transaction]:
-        """A transaction that stores the offset, the claim's history and the event ids with the effects. Raises Fenced."""
+        """Open a transaction for the effects that also stores the offset, its history and the event ids. Raises Fenced."""
 
     def offsets(self, consumer: str) -> dict[Partition, int]:
-        """Those that `move_to` can change."""
+        """Return the consumer's stored offsets, which are polled to detect `move_to`."""
 
     def forget(self, consumer: str, older_than: timedelta) -> None:
         """Delete old event ids."""
@@ -49,7 +52,10 @@ class Store(Protocol):
 
 
 class SqlStore:
-    """`begin` returns a transaction as a context manager, as SQLAlchemy's engines and sessionmakers do."""
+    """A store of offsets and event ids in a SQL database.
+
+    `begin` returns a transaction as a context manager, as SQLAlchemy's engines and sessionmakers do.
+    """
 
     def __init__(
         self, begin: Callable[[], contextlib.AbstractContextManager[Any]], close: Callable[[], None] = lambda: None
@@ -68,6 +74,7 @@ class SqlStore:
             log.warning(history_table.MISSING, refusal or missing)
 
     def _error_of(self, function: Callable[..., object], *arguments: object) -> Exception | None:
+        """Run a function in a transaction, and return its exception, or None if it succeeds."""
         try:
             with self._begin() as target:
                 function(target, *arguments)
@@ -116,7 +123,7 @@ class SqlStore:
 
 
 class DbApi:
-    """One DB-API connection, opened again after an error."""
+    """A DB-API connection that is opened on demand, and opened again after an error."""
 
     def __init__(self, connect: Callable[[], Any]) -> None:
         self._connect = connect
@@ -143,7 +150,10 @@ class DbApi:
 
 
 def store_for(database: Any, remember: timedelta) -> Store:
-    """Raises TypeError for what cannot store offsets."""
+    """Return the offset store for a SQLAlchemy engine or sessionmaker, a Redis client, or a DB-API connect function.
+
+    Raises TypeError for anything else.
+    """
     if hasattr(database, "begin") and not hasattr(database, "cursor"):  # not a connection, which only one thread may use
         if "async" in type(database).__name__.lower():
             raise TypeError(f"{type(database).__name__} is asynchronous: use once.AsyncConsumer")

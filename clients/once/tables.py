@@ -42,14 +42,20 @@ LOCK_WAIT, IDLE_MAX = "10s", "30s"
 
 
 def create_statements(kind: str) -> list[str]:
-    """The SQL statements that create the tables, for migrations. `kind` is postgresql, mysql (also for MariaDB) or sqlite."""
+    """Return the SQL that creates the consumer's tables, for migrations.
+
+    `kind` is postgresql, mysql (also for MariaDB) or sqlite.
+    """
     if kind not in OPTIONS:
         raise OnceError(f"offsets cannot be stored in {kind!r}; allowed are {', '.join(OPTIONS)}")
     return [statement.format(options=OPTIONS[kind]) for statement in TABLES]
 
 
 def create_tables(target: Any) -> None:
-    """Does nothing if they exist. `target` is a SQLAlchemy session or connection, or a DB-API connection. The caller commits."""
+    """Create the tables for offsets, their histories and event ids, unless they exist.
+
+    `target` is a SQLAlchemy session or connection, or a DB-API connection. The caller commits.
+    """
     if kind_of(target) == "postgresql":  # IF NOT EXISTS fails if another process creates them at the same time
         execute(target, "SELECT pg_advisory_xact_lock(hashtext('quorumlog_offsets'))")
     for statement in create_statements(kind_of(target)):
@@ -57,12 +63,12 @@ def create_tables(target: Any) -> None:
 
 
 def check(target: Any) -> None:
-    """Raises the error of the database unless the offsets and their histories can be read."""
+    """Check that the tables of offsets and histories can be read, and raise the database's error if not."""
     execute(target, "SELECT next_offset, history FROM quorumlog_offsets, quorumlog_histories WHERE 1 = 0").fetchall()
 
 
 def offsets_of(target: Any, consumer: str) -> dict[Partition, int]:
-    """For each partition, the offset of the first record that `consumer` has not processed."""
+    """Return for each partition the offset of the first record that `consumer` has not processed."""
     statement = "SELECT topic, partition_, next_offset FROM quorumlog_offsets WHERE consumer = :consumer"
     return {(topic, number): offset for topic, number, offset in execute(target, statement, {"consumer": consumer}).fetchall()}
 
@@ -84,7 +90,7 @@ def move_to(target: Any, consumer: str, topic: str, partition: int, offset: int)
 
 
 def claim(target: Any, consumer: str, partition: Partition, has_histories: bool = True) -> Claim | None:
-    """Become the owner. None if nobody has read the partition yet.
+    """Become the owner of a partition by incrementing its owner epoch. Return the claim, or None if no offset is stored yet.
 
     The UPDATE waits for an open transaction of the previous owner, so the offset includes it.
     """
@@ -101,7 +107,7 @@ def claim(target: Any, consumer: str, partition: Partition, has_histories: bool 
 
 
 def begin_at(target: Any, consumer: str, partition: Partition, offset: int, has_histories: bool = True) -> Claim:
-    """Become the first owner. If another process was faster, its offset counts."""
+    """Store a partition's first offset, and claim the partition. If another process was faster, its offset applies."""
     _insert(target, consumer, partition, offset)
     claimed = claim(target, consumer, partition, has_histories)
     assert claimed is not None, (consumer, partition)
@@ -109,6 +115,7 @@ def begin_at(target: Any, consumer: str, partition: Partition, offset: int, has_
 
 
 def has_begun(target: Any, consumer: str, topic: str) -> bool:
+    """Return whether the consumer has a stored offset for the topic, judging by partition 0."""
     return execute(target, f"SELECT 1 FROM quorumlog_offsets {ROW}", row_of(consumer, (topic, 0))).fetchone() is not None
 
 
@@ -132,6 +139,7 @@ def advance(target: Any, consumer: str, claim: Claim, next_offset: int) -> None:
 
 
 def _store_offset(target: Any, consumer: str, claim: Claim, offset: int) -> bool:
+    """Update the stored offset if the claim is still the latest, and return whether it was."""
     if kind_of(target) == "postgresql":
         execute(target, f"SET LOCAL idle_in_transaction_session_timeout = '{IDLE_MAX}'")
     values = {**row_of(consumer, claim.partition), "offset": offset, "epoch": claim.epoch}
@@ -140,9 +148,10 @@ def _store_offset(target: Any, consumer: str, claim: Claim, offset: int) -> bool
 
 
 def check_advanced(target: Any, consumer: str, partition: Partition, next_offset: int) -> None:
-    """After the effects: raises an error if their transaction is lost. COMMIT would succeed without storing them.
+    """Check after the handler that the transaction still has the new offset, and raise an error if it was lost.
 
-    On PostgreSQL, an error that the function has caught has this result. The query then fails.
+    COMMIT would otherwise succeed without storing the effects. On PostgreSQL, this happens when the handler catches a database
+    error. The query then fails.
     """
     found = execute(target, f"SELECT next_offset FROM quorumlog_offsets {ROW}", row_of(consumer, partition)).fetchone()
     if found is None or found[0] != next_offset:

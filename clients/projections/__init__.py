@@ -30,7 +30,7 @@ __all__ = [
 
 
 def __getattr__(name: str) -> object:
-    """Projections need SQLAlchemy, views do not."""
+    """Import the names for projections on first use, because they need SQLAlchemy and views do not."""
     if name not in __all__:
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
     from quorumlog.clients.projections import projection, versions

@@ -1,6 +1,6 @@
-"""Where a view keeps the latest value of each key: in memory, or in a SQLite file with the offsets up to which it was read.
+"""The storage of a view: the latest value of each key, in memory or in a SQLite file, with the offsets read so far.
 
-A view is built anew beside the old one. So each of these can create its `successor`, which readers see when it is complete.
+A view is rebuilt beside the old one. So each storage can create its `successor`, which readers see when it is complete.
 """
 
 import json
@@ -17,10 +17,12 @@ ENTRY_BYTES = 180  # measured: 120 to 180 for an entry of a dictionary, apart fr
 
 
 class ViewError(Exception):
-    """What is wrong, in one sentence."""
+    """The error when a view cannot be opened, updated or read. The message names the problem in one sentence."""
 
 
 class Entries(Protocol):
+    """The interface of a view's storage: its keys and values, and how far the topic has been read."""
+
     positions: dict[int, int]  # partition -> offset of the next record
     epochs: dict[int, tuple[int, int]]  # partition -> `epoch` and `epoch_offset` of a StoredPosition; `apply` stores them
     complete_ms: int  # when the end of all partitions was reached for the last time
@@ -31,18 +33,20 @@ class Entries(Protocol):
     def __len__(self) -> int: ...
 
     def apply(self, changes: Iterable[Change], positions: dict[int, int]) -> None:
-        """In order, and together with the new positions."""
+        """Apply the changes in order, and store the new positions together with them."""
 
     def successor(self) -> "Entries":
-        """Empty."""
+        """Create an empty storage of the same kind, in which the view is rebuilt."""
 
     def publish(self) -> None:
-        """These are complete. The next start continues with them."""
+        """Make these entries, which are complete, the ones that the next start loads."""
 
     def close(self) -> None: ...
 
 
 class MemoryEntries:
+    """A view's storage in a dictionary, limited to about `bytes_max` bytes."""
+
     def __init__(self, bytes_max: int) -> None:
         self.positions: dict[int, int] = {}
         self.epochs: dict[int, tuple[int, int]] = {}
@@ -80,14 +84,14 @@ class MemoryEntries:
         return MemoryEntries(self._bytes_max)
 
     def publish(self) -> None:
-        """They end with the process."""
+        """Do nothing: entries in memory do not survive the process."""
 
     def close(self) -> None:
-        """Nothing is open."""
+        """Do nothing: no file is open."""
 
 
 class DiskEntries:
-    """A table of a SQLite file. One thread writes, several read.
+    """A view's storage in a table of a SQLite file. One thread writes, several read.
 
     state        one row: the number of the complete table, and JSON: topic, topic id, positions, epochs, complete_ms
     entries_N    key, value
@@ -125,6 +129,7 @@ class DiskEntries:
             connection.execute("UPDATE state SET about = ? WHERE number = ?", (self._about(), self._number))
 
     def _about(self) -> str:
+        """Return the JSON that the `state` table stores for these entries."""
         about = {"topic": self._topic, "topic_id": self.topic_id, "positions": self.positions, "complete_ms": self.complete_ms}
         return json.dumps(about | {"epochs": self.epochs})
 
@@ -133,7 +138,10 @@ class DiskEntries:
         return DiskEntries(self._file, self._topic, self._number + 1, {})
 
     def publish(self) -> None:
-        """A reader may just be using the former table, so it is dropped later."""
+        """Make this table the one that the next start loads.
+
+        The former one is dropped later, because a reader may be using it.
+        """
         with self._file.transaction() as connection:
             connection.execute("UPDATE state SET number = ?, about = ?", (self._number, self._about()))
 
@@ -142,10 +150,10 @@ class DiskEntries:
 
 
 class File:
-    """An open file with views. Every method that reads or writes waits for the others."""
+    """The open SQLite file of a view. A lock serializes all reads and writes."""
 
     def __init__(self, path: str | Path) -> None:
-        """Raises ViewError if another process uses it."""
+        """Open or create the file, and lock it. Raises ViewError if another process uses it, or if it is no SQLite file."""
         self.lock = threading.RLock()
         if str(path) not in ("", ":memory:") and not Path(path).exists():
             with suppress(OSError):  # SQLite reports it
@@ -170,7 +178,7 @@ class File:
                 yield self.connection
 
     def read(self, statement: str, *values: object) -> Any:
-        """One row."""
+        """Execute a query, and return its first row or None."""
         with self.lock:
             return self.connection.execute(statement, values).fetchone()
 
@@ -186,7 +194,7 @@ class File:
 
 
 def open_entries(path: str | Path, topic: str) -> DiskEntries:
-    """Continue with what the file has. Raises ViewError."""
+    """Open or create a view's file, and return its stored entries. Raises ViewError, also if it belongs to another topic."""
     file = File(path)
     try:
         with file.transaction() as connection:
@@ -208,5 +216,5 @@ def encoded(key: str) -> bytes:
 
 
 def decoded(key: bytes) -> str:
-    """Any bytes become text, and the same bytes again by `encoded`."""
+    """Decode a key as UTF-8 without loss: `encoded` restores the same bytes, even invalid ones."""
     return key.decode(errors="surrogateescape")

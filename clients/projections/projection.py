@@ -43,7 +43,7 @@ TopicAndPartition = tuple[str, int]
 
 @dataclass(frozen=True, slots=True)
 class Progress:
-    """How far a version is built."""
+    """The progress of building a projection's version: processed and total offsets, and whether the build is finished."""
 
     done: int  # offsets that are processed. Offsets without a record count, too.
     total: int
@@ -51,10 +51,17 @@ class Progress:
 
 
 class Projection:
-    """A version of a projection. Change `version` when you change `fill` or the columns."""
+    """One version of a set of database tables that a function fills from topics.
+
+    Change `version` when you change `fill` or the columns.
+    """
 
     def __init__(self, name: str, *, version: int, topics: Sequence[str], tables: Sequence[Table], fill: Fill) -> None:
-        """Raises ProjectionError for tables with foreign keys: they would refer to another version."""
+        """Define the projection, without accessing the database.
+
+        Raises ProjectionError for an invalid name or version, and for tables that name a schema or have foreign keys. A foreign
+        key would refer to another version.
+        """
         if not 0 < len(name) <= NAME_MAX or version < 1 or not tables:
             raise ProjectionError(f"a projection needs a name of up to {NAME_MAX} characters, a version from 1, and tables")
         if in_schemas := [table.fullname for table in tables if table.schema]:
@@ -85,7 +92,7 @@ class Projection:
         Several processes can run the same version, and share the partitions. `settings` are confluent-kafka's.
 
         until_live    return when readers use this version, or have used it
-        records_max   in one transaction. A function that adds up the records of a key before it writes is faster with many.
+        records_max   the most records in one transaction. More are faster if `fill` sums up a key's records before it writes.
         on_progress   called every second until then. `progress_bar` shows it.
         """
         self.create(engine)
@@ -121,7 +128,7 @@ class Projection:
 
 
 class _Build:
-    """Finds out when a version is complete, and switches to it."""
+    """A monitor that detects when a projection's version has caught up with its topics, and switches readers to it."""
 
     def __init__(self, projection: Projection, engine: Engine, settings: Mapping[str, Any]) -> None:
         self._projection, self._engine = projection, engine
@@ -132,7 +139,10 @@ class _Build:
         self.is_over = any(one.is_complete and one.number == projection.version for one in found)
 
     def check(self, now: float) -> Progress:
-        """Raises the error of the cluster or of the database if they fail for longer than a minute."""
+        """Return the build's progress, and finish the version if it has caught up.
+
+        Errors of the cluster or the database are raised only after they have lasted a minute.
+        """
         try:
             self._progress = self._check(now)
             self._succeeded_at = now
@@ -158,12 +168,15 @@ class _Build:
 
 
 def has_reached(positions: Mapping[TopicAndPartition, int], ends: Mapping[TopicAndPartition, int]) -> bool:
-    """Whether every partition is processed up to these ends."""
+    """Return whether every partition is processed up to its end offset in `ends`."""
     return all(positions.get(place, 0) >= end for place, end in ends.items())
 
 
 def _with_version(table: Table, version: int) -> Table:
-    """A copy with other names. The names of indexes and constraints are unique in a schema, too."""
+    """Return a copy of the table with the version in its name, and in the names of its indexes and constraints.
+
+    Those must be unique in a schema, too.
+    """
     copy = table.to_metadata(MetaData(), name=versions.table_name(table.name, version))
     named: list[Index | Constraint] = [*copy.indexes, *copy.constraints]
     for one in named:
@@ -174,7 +187,7 @@ def _with_version(table: Table, version: int) -> Table:
 
 @contextlib.contextmanager
 def progress_bar(description: str) -> Iterator[Callable[[Progress], None]]:
-    """For `on_progress`: a bar with the rate and the remaining time, on stderr."""
+    """Show a progress bar with the remaining time on stderr, and yield the callback to pass as `on_progress`."""
     from rich.console import Console
     from rich.progress import BarColumn, MofNCompleteColumn, TextColumn, TimeRemainingColumn
     from rich.progress import Progress as Bar

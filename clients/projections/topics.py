@@ -1,4 +1,4 @@
-"""What a cluster says about a topic: its ends, its id, and for how long it keeps tombstones."""
+"""Requests a topic's end offsets, its id, and how long it keeps tombstones."""
 
 import logging
 import math
@@ -33,7 +33,7 @@ class TopicInfo:
 
 @dataclass(frozen=True, slots=True)
 class Ends:
-    """For each partition, the offset behind its last committed record."""
+    """The offset after the last committed record of each partition of a topic, as of the time `at_ms`."""
 
     at_ms: int
     offsets: Mapping[int, int]
@@ -43,7 +43,7 @@ class Ends:
 
 
 class Topics:
-    """Every method raises KafkaException."""
+    """A client that requests the end offsets, id and tombstone retention of one topic. Every method can raise KafkaException."""
 
     def __init__(self, topic: str, settings: Mapping[str, Any]) -> None:
         self.topic = topic
@@ -57,11 +57,12 @@ class Topics:
         return Ends(at_ms, {one.partition: int(future.result(2 * TIMEOUT_S).offset) for one, future in futures.items()})
 
     def _described(self) -> Any:
-        """A request for metadata could create the topic. This one does not."""
+        """Describe the topic. Unlike a metadata request, this never creates it."""
         request = self._client.describe_topics(TopicCollection([self.topic]), request_timeout=TIMEOUT_S)
         return request[self.topic].result(2 * TIMEOUT_S)
 
     def info(self) -> TopicInfo:
+        """Request the topic's id and `delete.retention.ms`. Assume Kafka's default if the settings cannot be read."""
         topic_id = str(self._described().topic_id or "")
         resource = ConfigResource(ConfigResource.Type.TOPIC, self.topic)
         try:
@@ -72,7 +73,7 @@ class Topics:
 
 
 def patiently(request: Callable[[], Result], closing: threading.Event) -> Result:
-    """Try again until it succeeds, or until `closing` is set."""
+    """Call `request`, and retry after errors of the cluster until it succeeds or `closing` is set."""
 
     def may_pass(error: BaseException) -> bool:
         if isinstance(error, KafkaException | Unavailable):

@@ -36,15 +36,17 @@ LOCK_NOT_AVAILABLE = "55P03"
 
 
 class ProjectionError(Exception):
-    """What is wrong, in one sentence."""
+    """The error when a projection cannot be defined, created, switched or dropped. The message names the problem."""
 
 
 class InUse(ProjectionError):
-    """A long transaction prevents a switch. A later attempt can succeed."""
+    """The error when a long transaction prevents the switch to another version. A later attempt can succeed."""
 
 
 @dataclass(frozen=True, slots=True)
 class Version:
+    """One version of a projection in the database: its tables, whether it is complete, and whether readers use it."""
+
     projection: str
     number: int
     is_complete: bool
@@ -53,7 +55,7 @@ class Version:
 
 
 def versions_of(engine: Engine, projection: str | None = None) -> list[Version]:
-    """In order. Without a name, those of all projections."""
+    """Return the versions of a projection in ascending order, or those of all projections if no name is given."""
     with engine.begin() as connection:
         return _versions(connection, projection)
 
@@ -71,7 +73,7 @@ def switch_to(engine: Engine, projection: str, number: int) -> None:
 
 
 def finish(engine: Engine, projection: str, number: int) -> None:
-    """The version is complete. Let readers use it unless they use a later one. Does nothing the second time."""
+    """Record that a version is complete, and switch readers to it unless they use a later one. A second call does nothing."""
     with engine.begin() as connection:
         found = _versions(connection, projection)
         version = _find(connection, projection, number)
@@ -83,7 +85,7 @@ def finish(engine: Engine, projection: str, number: int) -> None:
 
 
 def _switch(connection: Connection, version: Version) -> None:
-    """The order depends on the database.
+    """Point the database views to a version, and record it as complete and live. The order depends on the database.
 
     MariaDB commits each definition by itself. If the process ends before the rows are changed, the next start repeats the switch.
     SQLite begins a transaction with the first change of a row, so the definitions must come after it.
@@ -126,7 +128,7 @@ def drop(engine: Engine, projection: str, number: int) -> None:
 
 
 def consumer_of(projection: str, number: int) -> str:
-    """The group of a version. Each has its own, so that old and new processes do not disturb each other."""
+    """Return the consumer group of a version. Each has its own, so that old and new processes do not disturb each other."""
     return f"{projection}-v{number}"
 
 
@@ -135,13 +137,16 @@ def table_name(table: str, number: int) -> str:
 
 
 def check_names(connection: Connection, tables: Iterable[str]) -> None:
-    """Raises ProjectionError if one of them is a table: readers need a view of that name."""
+    """Raise ProjectionError if a table has one of these names, because readers need a database view of that name."""
     if wrong := sorted({*tables} & {*inspect(connection).get_table_names()}):
         raise ProjectionError(f"{wrong[0]} is a table, but readers need a view of that name; rename the table first")
 
 
 def add(connection: Connection, projection: str, number: int, tables: list[str]) -> None:
-    """Does nothing if the version exists. Raises ProjectionError if another projection has one of the tables."""
+    """Register a version of a projection, unless it exists.
+
+    Raises ProjectionError if another projection has one of the tables.
+    """
     for other in _versions(connection, None):
         if other.projection != projection and (shared := sorted({*tables} & {*other.tables})):
             raise ProjectionError(f"table {shared[0]} belongs to the projection {other.projection}; use another name")
@@ -173,7 +178,7 @@ def _find(connection: Connection, projection: str, number: int) -> Version:
 
 
 def _show(connection: Connection, version: Version) -> None:
-    """Replace all views at once."""
+    """Point all database views of a projection to the tables of this version, in one step."""
     check_names(connection, version.tables)
     existing = {*version.tables} & {*inspect(connection).get_view_names()}
     match kind_of(connection):
@@ -194,7 +199,11 @@ def _show(connection: Connection, version: Version) -> None:
 
 
 def _replace(connection: Connection, name: str, version: Version, *, keeps_rights: bool) -> None:
-    """PostgreSQL keeps the permissions of a view if it can replace it: its columns stay, and new ones follow them."""
+    """Point one database view to a version's table.
+
+    With `keeps_rights`, first try CREATE OR REPLACE, with which PostgreSQL keeps the view's permissions. That works if the
+    columns stay and new ones follow them.
+    """
     view, select = _quoted(connection, name), _select(connection, name, version)
     if keeps_rights:
         connection.exec_driver_sql(f"SET LOCAL lock_timeout = '{LOCK_WAIT}'")

@@ -42,7 +42,10 @@ def as_bytes(value: bytes) -> Any:
 
 
 class View(Mapping[str, Value_co]):
-    """All threads can read it. Every read raises ViewError if the thread that follows the topic has failed."""
+    """A read-only mapping with the latest value of each key of a compacted topic, kept current by a background thread.
+
+    All threads can read it. Every read raises ViewError if the background thread has failed.
+    """
 
     @overload
     def __init__(
@@ -77,12 +80,12 @@ class View(Mapping[str, Value_co]):
         memory_max_bytes: int = MEMORY_BYTES_MAX,
         timeout_s: float = TIMEOUT_S,
     ) -> None:
-        """Returns when the view has every record that the topic has now.
+        """Start following the topic, and wait until the view has every record that the topic has now.
 
         settings    confluent-kafka's: where the cluster is, and how to authenticate
-        decode      makes a value of the bytes, at each read
+        decode      converts the stored bytes to a value, at each read
         path        a file that keeps the view on disk. The next start continues with it.
-        timeout_s   for how long no record may arrive before the view is ready. Then ViewError is raised.
+        timeout_s   ViewError is raised if no record arrives for this long before the view is ready
         """
         self._topic, self._decode = topic, decode
         self._changed = threading.Condition()
@@ -135,12 +138,12 @@ class View(Mapping[str, Value_co]):
         return self._decode(value)
 
     def __iter__(self) -> Iterator[str]:
-        """Over the keys that are there now."""
+        """Iterate over a snapshot of the current keys."""
         self._check()
         return iter(self._entries.keys())
 
     def items(self) -> ItemsView[str, Value_co]:
-        """Keys that are deleted during an iteration are left out."""
+        """Return the keys with their decoded values. Keys that are deleted during an iteration are skipped."""
         return _Items(self)
 
     def values(self) -> ValuesView[Value_co]:
@@ -160,7 +163,7 @@ class View(Mapping[str, Value_co]):
         return isinstance(key, str) and self._entries.get(key) is not None
 
     def wait_for(self, partition: int, offset: int, timeout_s: float = TIMEOUT_S) -> None:
-        """Return when the view has this record. A service that has produced it then reads its own write.
+        """Block until the view has applied the record at this offset, so that a service can read its own write.
 
         Raises TimeoutError.
         """
@@ -174,6 +177,7 @@ class View(Mapping[str, Value_co]):
                 raise TimeoutError(f"{self._topic}-{partition}: the view is at offset {position}, not behind {offset}")
 
     def _check(self) -> None:
+        """Raise ViewError if the view has failed or is closed."""
         if self._error:
             raise ViewError(f"the view of {self._topic} has ended: {reason_of(self._error)}") from self._error
         if self._closing.is_set():
@@ -182,6 +186,7 @@ class View(Mapping[str, Value_co]):
     # The thread.
 
     def _run(self) -> None:
+        """Follow the topic until the view is closed, and rebuild the entries whenever they are outdated."""
         try:
             entries, info = self._entries, self._topics.info()
             self._info = info
@@ -200,7 +205,10 @@ class View(Mapping[str, Value_co]):
                 self._changed.notify_all()
 
     def _resume(self, info: TopicInfo) -> bool:
-        """Whether the topic still has the records of the stored entries. Raises Unavailable if that is not known yet."""
+        """Check the stored positions with the cluster, and return whether the stored entries can be continued.
+
+        Raises Unavailable if that is not known yet.
+        """
         entries, topic_id = self._entries, base64.urlsafe_b64decode(self._entries.topic_id + "==").hex()
         stored = {number: position_in(entries, number)._replace(topic_id=topic_id) for number in entries.positions}
         with closing(Histories(self._settings)) as histories:
@@ -218,7 +226,7 @@ class View(Mapping[str, Value_co]):
         return True
 
     def _successor(self, info: TopicInfo) -> Entries:
-        """Readers see the former entries until these are complete."""
+        """Create empty entries in which to rebuild the view. Readers see the former entries until these are complete."""
         log.info("the view of %s is built anew", self._topic)
         entries = self._entries.successor()
         entries.topic_id, entries.complete_ms = info.topic_id, now_ms()
@@ -258,7 +266,7 @@ class View(Mapping[str, Value_co]):
                 self._changed.notify_all()
 
     def _show(self, entries: Entries, ends: Ends) -> None:
-        """From now on, readers use these entries."""
+        """Publish complete entries, so that readers use them from now on."""
         entries.complete_ms = ends.at_ms
         entries.publish()
         with self._changed:
@@ -266,7 +274,7 @@ class View(Mapping[str, Value_co]):
             self._changed.notify_all()
 
     def _refresh(self, reader: Reader, entries: Entries, ends: Ends) -> Ends:
-        """Find new partitions, and until when the entries are complete. Returns the new ends.
+        """Start reading new partitions, record up to what time the entries are complete, and return the new end offsets.
 
         The entries are compared with the former ends. A topic that is always written has new ends that they have not reached.
         """
@@ -301,12 +309,13 @@ def position_in(entries: Entries, partition: int) -> StoredPosition:
 
 
 def store(entries: Entries, changes: list[Change], positions: Mapping[int, StoredPosition]) -> None:
+    """Apply changes to a view's entries, together with the offsets and leader epochs of the new positions."""
     entries.epochs |= {number: (one.epoch, one.epoch_offset) for number, one in positions.items()}
     entries.apply(changes, {number: one.offset for number, one in positions.items()})
 
 
 def is_outdated(entries: Entries, info: TopicInfo) -> bool:
-    """Whether deletions can be missing, because compaction has removed their tombstones, or the topic is another one.
+    """Return whether a view must be rebuilt: the topic was recreated, or compaction may have removed unread tombstones.
 
     A tombstone stays for `delete.retention.ms` after it was written, and reading takes time, too.
     """
@@ -315,6 +324,7 @@ def is_outdated(entries: Entries, info: TopicInfo) -> bool:
 
 
 def may_pass(error: KafkaError) -> bool:
+    """Return whether a Kafka error is transient."""
     return not error.fatal() and error.code() not in REFUSALS
 
 

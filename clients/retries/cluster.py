@@ -1,4 +1,4 @@
-"""The cluster as a worker uses it, with librdkafka.
+"""The implementation of a worker's `Cluster` interface with librdkafka.
 
 One consumer is a member of the group and subscribes to the source topics. A second one reads the retry topics: to each partition
 that the group assigns belong those with the same number. So they always have the same owner, whatever the assignor does.
@@ -46,14 +46,17 @@ FIXED = {"enable.auto.commit": False, "enable.auto.offset.store": False, "isolat
 
 
 class Stopped(Exception):
-    """The service ends while the cluster does not respond."""
+    """The exception that ends a worker's wait for the cluster, because the service is stopping."""
 
 
 class KafkaCluster:
-    """One member of a group. Call `start` once, and `close` at the end."""
+    """The Kafka clients of one retry worker: its group member, its reader of retry topics, and its transactional producer.
+
+    Call `start` once, and `close` at the end.
+    """
 
     def __init__(self, group: str, topics: Sequence[str], levels: int, config: Mapping[str, Any], stop: Event) -> None:
-        """Raises RetriesError and KafkaException."""
+        """Create the missing retry and dead-letter topics, and the clients. Raises RetriesError and KafkaException."""
         self._group, self._topics, self._levels, self._stop = group, topics, levels, stop
         common = {name: value for name, value in config.items() if not name.startswith(CONSUMER_ONLY)}
         connection = {name: value for name, value in common.items() if name != "transactional.id"}
@@ -71,7 +74,7 @@ class KafkaCluster:
         self._is_source_next = False
 
     def _prepared(self) -> dict[str, SourceTopic]:
-        """Patient with a cluster that is starting or failing over. Raises RetriesError and KafkaException."""
+        """Create the missing topics, retrying while the cluster starts or fails over. Raises RetriesError and KafkaException."""
 
         def may_pass(error: BaseException) -> bool:
             if not isinstance(error, KafkaException) or error.args[0].code() in FINAL or self._stop.is_set():
@@ -93,7 +96,7 @@ class KafkaCluster:
         )
 
     def close(self) -> None:
-        """The worker's `on_revoked` is called for the partitions that are left."""
+        """Leave the group and close all clients. This calls the worker's `on_revoked` for the remaining partitions."""
         self._source.close()
         self._retries.close()
         self._transactions.close()
@@ -105,7 +108,7 @@ class KafkaCluster:
     # --- records
 
     def poll(self, timeout_s: float) -> Message | None:
-        """Of both consumers in turn, so that neither waits for the other."""
+        """Return the next message or None, alternating between source and retry topics so that neither starves."""
         if self._early:
             return self._early.popleft()
         self._is_source_next = not self._is_source_next
@@ -116,7 +119,7 @@ class KafkaCluster:
         return self._message(self._source.poll(timeout_s)) if timeout_s else None
 
     def attend(self) -> None:
-        """Raises Stopped."""
+        """Poll briefly with all source partitions paused, to remain in the group. Raises Stopped if the service is stopping."""
         if self._stop.is_set():
             raise Stopped
         assigned = self._source.assignment()
@@ -127,7 +130,10 @@ class KafkaCluster:
         self._source.resume(still)  # also those that were revoked meanwhile: see `release`
 
     def _message(self, message: KafkaMessage | None) -> Message | None:
-        """Raises RetriesError for an error that does not pass."""
+        """Convert a polled Kafka message.
+
+        Return None for no message or a transient error, and raise RetriesError for a permanent one.
+        """
         if message is None:
             return None
         if (error := message.error()) is not None:
@@ -137,6 +143,7 @@ class KafkaCluster:
         return _read(message, self._spot(message.topic() or "", message.partition() or 0))
 
     def _spot(self, topic: str, partition: int) -> Spot:
+        """Return the source partition and retry level to which a partition of any topic belongs."""
         if topic in self._sources:
             return Spot(topic, partition, 0)
         level = int(topic.rpartition(".")[2])
@@ -152,13 +159,17 @@ class KafkaCluster:
         (self._retries if spot.level else self._source).resume([self._place(spot)])
 
     def _place(self, spot: Spot, offset: int = OFFSET_BEGINNING, note: str = "") -> TopicPartition:
+        """Return the Kafka partition of a source partition and retry level, with an offset and its note."""
         topic = retry_topic(self._group, spot.topic, spot.level) if spot.level else spot.topic
         return TopicPartition(topic, spot.partition, offset, metadata=note)
 
     # --- partitions and offsets
 
     def open(self, chains: Sequence[ChainId]) -> Mapping[ChainId, Opened]:
-        """Raises Unready for errors that may pass, and RetriesError for others."""
+        """Start reading the retry partitions of these chains, and return their committed offsets and waiting records.
+
+        Raises Unready for transient errors, and RetriesError for others.
+        """
         try:
             if any(partition >= self._sources[topic].partitions for topic, partition in chains):
                 self._sources = prepare(self._admin, self._group, self._topics, self._levels)
@@ -188,7 +199,10 @@ class KafkaCluster:
         }
 
     def release(self, chains: Sequence[ChainId]) -> None:
-        """librdkafka keeps a pause beyond the assignment. A partition that returns would never be read again."""
+        """Stop reading the retry partitions of these chains, and clear their pauses and buffered messages.
+
+        librdkafka keeps a pause beyond the assignment, so a partition that returns would otherwise never be read again.
+        """
         for spot in [spot for spot in self._paused if spot[:2] in chains]:
             self.resume(spot)
         gone = [one for one in self._retries.assignment() if self._spot(one.topic, one.partition)[:2] in chains]
@@ -201,7 +215,10 @@ class KafkaCluster:
         return self._transactions.commit(outputs, places, self._source.consumer_group_metadata())
 
     def _committed(self, places: Sequence[TopicPartition]) -> Sequence[TopicPartition]:
-        """Waits for the end of transactions that another member has left open. Raises KafkaException."""
+        """Fetch the group's committed offsets, waiting for transactions that another member has left open.
+
+        Raises KafkaException.
+        """
         found: list[TopicPartition] = self._source.committed(list(places), timeout=REQUEST_TIMEOUT_S)
         for one in found:
             if one.error is not None:
@@ -209,7 +226,7 @@ class KafkaCluster:
         return found
 
     def _scan(self, starts: Mapping[Spot, int]) -> list[Message]:
-        """The records that wait in the retry topics, without values. Raises KafkaException and Unready."""
+        """Read the records that wait in the retry topics, and return them without values. Raises KafkaException and Unready."""
         places = [self._place(spot) for spot in starts]
         latest = self._admin.list_offsets(
             dict.fromkeys(places, LATEST),

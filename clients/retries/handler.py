@@ -1,4 +1,4 @@
-"""The interface of retries for a service."""
+"""`Handler`, the public entry point with which a service uses retries."""
 
 import asyncio
 import contextlib
@@ -27,7 +27,7 @@ DELAY_MAX_DAYS = RETRY_RETENTION_MS // 86_400_000 - 1  # a day is left to handle
 
 
 class Handler:
-    """Handles the records of a consumer group, those that fail again after each of the delays.
+    """A member of a consumer group that retries a failed record after each delay, and then sends it to a dead-letter topic.
 
     billing = retries.Handler("billing", delays=["10s", "1m", "10m"])
 
@@ -46,8 +46,10 @@ class Handler:
         crashes_max: int = 3,
         waiting_max: int = 10_000,
     ) -> None:
-        """`give_up`: exceptions that are not worth another attempt.
-        `crashes_max`: a record that ends the process becomes a dead letter after so many noted attempts; 0 turns this off.
+        """Configure the group and its retries.
+
+        `give_up`: exceptions that are not worth another attempt.
+        `crashes_max`: a record that ends the process goes to the dead-letter topic after this many attempts; 0 turns this off.
         `waiting_max`: records of one partition that wait for a retry. With more, the partition is paused.
 
         Raises ValueError.
@@ -65,7 +67,10 @@ class Handler:
         self._loop: asyncio.AbstractEventLoop | None = None
 
     def on(self, *topics: str) -> Callable[[Handle], Handle]:
-        """Decorates the function for the records of these topics. Raises RetriesError for a name that is too long or taken."""
+        """Return a decorator that registers a function for the records of these topics.
+
+        The decorator raises RetriesError if a topic's name is too long, or the topic already has a function.
+        """
 
         def register(handle: Handle) -> Handle:
             for topic in topics:
@@ -99,7 +104,7 @@ class Handler:
             self._stop.clear()  # not at the start: a signal can arrive before it
 
     async def serve(self, config: Mapping[str, Any]) -> None:
-        """`run` for services with asyncio. Coroutine functions run in the present event loop, others in a thread.
+        """Handle records from asyncio until `stop`. Coroutine functions run in the current event loop, others in a thread.
 
         If this task is cancelled, it ends after the current record.
         """
@@ -126,7 +131,7 @@ class Handler:
 
 
 def seconds(delay: Delay) -> float:
-    """Of "10s", "1.5m", a timedelta, or a number of seconds. Raises ValueError."""
+    """Convert a delay ("10s", "1.5m", a timedelta, or a number) to seconds. Raises ValueError if it is invalid or too long."""
     if isinstance(delay, datetime.timedelta):
         found = delay.total_seconds()
     elif isinstance(delay, str):

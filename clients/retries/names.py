@@ -2,7 +2,7 @@
 
 billing.orders.retry.1    records of `orders` that the group `billing` handles again after the first delay
 billing.orders.retry.2    ... after the second one
-billing.orders.dlq        its dead letters
+billing.orders.dlq        its dead-letter records
 
 All begin with the group, so that one prefixed rule can permit them. A record keeps its partition number.
 """
@@ -25,7 +25,7 @@ def dead_topic(group: str, source: str) -> str:
 
 
 def require_names(group: str, source: str) -> None:
-    """Raises RetriesError if the topics could not have their names."""
+    """Raise RetriesError if the group and the source topic would give the retry topics invalid names."""
     longest = retry_topic(group, source, 10)
     if not NAME.fullmatch(longest):
         raise RetriesError(f"{longest!r} is no name of a topic: use at most 249 letters, digits, dots, dashes and underscores")

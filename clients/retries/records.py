@@ -31,15 +31,15 @@ MESSAGE_MAX, STACK_MAX = 1_000, 8_000  # characters
 
 
 class GiveUp(Exception):
-    """Raised by a handler: the record is not worth another attempt, and goes to the dead-letter topic."""
+    """The exception that a handler raises to send its record to the dead-letter topic without another attempt."""
 
 
 class Crash(Exception):
-    """The cause of a record during which the process ended again and again."""
+    """The cause reported for a record that is dead-lettered because the process repeatedly ended while handling it."""
 
 
 class Spot(NamedTuple):
-    """A partition that a group reads: one of a source topic (level 0), or the one in its nth retry topic that belongs to it."""
+    """A source partition and a retry level: level 0 is that partition, and level n its partition in the nth retry topic."""
 
     topic: str  # the source topic
     partition: int
@@ -57,7 +57,7 @@ class Output(NamedTuple):
 
 
 class Message(NamedTuple):
-    """A record as it is in a partition."""
+    """A record as it was read from a source topic or a retry topic."""
 
     spot: Spot
     offset: int
@@ -70,7 +70,7 @@ class Message(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Record:
-    """What a handler receives. In each attempt, it shows the place, time and headers of the record in its own topic."""
+    """The record that a handler receives. In every attempt, it has its original partition, offset, timestamp and headers."""
 
     topic: str
     partition: int
@@ -83,7 +83,7 @@ class Record:
     outputs: list[Output] = field(default_factory=list, repr=False, compare=False)
 
     def json(self) -> Any:
-        """The value. Raises GiveUp if it is not JSON: another attempt would not change that."""
+        """Parse the value as JSON. Raises GiveUp if that fails, because another attempt would fail too."""
         try:
             return json.loads(self.value or b"")
         except ValueError as error:
@@ -103,7 +103,10 @@ class Record:
 
 
 def _bytes(content: str | bytes | None) -> bytes | None:
-    """Raises TypeError now, in the handler: a failed transaction would concern other records, too."""
+    """Encode a key or value as bytes.
+
+    A wrong type raises TypeError here, in the handler, because a failed transaction would affect other records too.
+    """
     if content is None or isinstance(content, bytes):
         return content
     if not isinstance(content, str):
@@ -112,7 +115,7 @@ def _bytes(content: str | bytes | None) -> bytes | None:
 
 
 def _name(name: str) -> str:
-    """Of a topic or a header. Raises TypeError and ValueError now, as `_bytes` does."""
+    """Validate and return the name of a topic or header. Raises TypeError or ValueError in the handler, as `_bytes` does."""
     if not isinstance(name, str):
         raise TypeError(f"the name of a topic or a header is a text, not {type(name).__name__}")
     if b"\0" in name.encode():
@@ -121,7 +124,7 @@ def _name(name: str) -> str:
 
 
 def smaller_parts(letter: Sequence[Output]) -> list[Output]:
-    """The same dead letter in twice as many records. Empty if these would be too small to help."""
+    """Split a dead-letter record into twice as many parts as it has now. Return no parts if they would be too small to help."""
     value, count = b"".join(part.value or b"" for part in letter), 2 * len(letter)
     size = -(-len(value) // count)
     headers = tuple(header for header in letter[0].headers if header[0] != PART)
@@ -134,7 +137,7 @@ def smaller_parts(letter: Sequence[Output]) -> list[Output]:
 
 
 def record_of(message: Message) -> Record:
-    """As it was in its own topic."""
+    """Return the original record of a message. For a retry topic, restore its position and timestamp from the headers."""
     spot = message.spot
     if spot.level == 0:
         return Record(*spot[:2], message.offset, message.key, message.value, message.headers, message.timestamp_ms)
@@ -152,11 +155,15 @@ def record_of(message: Message) -> Record:
 
 
 def due_ms(message: Message) -> int:
+    """Return the Unix time in milliseconds from which a message may be handled, or 0 if it may be handled at once."""
     return 0 if message.spot.level == 0 else number(texts(message.headers), DUE, 0)
 
 
 def moving_headers(record: Record, *, group: str, attempts: int, due_ms: int, error: Exception | None) -> tuple[Header, ...]:
-    """The headers of a record that moves. Without `error` it waits behind another record of its key."""
+    """Return the headers with which a record moves to a retry or dead-letter topic.
+
+    `error` is None if it only waits behind another record of its key.
+    """
     own = {
         TOPIC: record.topic,
         PARTITION: record.partition,
@@ -171,6 +178,7 @@ def moving_headers(record: Record, *, group: str, attempts: int, due_ms: int, er
 
 
 def _cause(error: Exception) -> dict[str, str]:
+    """Return the headers that describe an exception: its class, message and stack trace."""
     kind = type(error)
     name = kind.__qualname__ if kind.__module__ == "builtins" else f"{kind.__module__}.{kind.__qualname__}"
     stack = "".join(traceback.format_exception(error))
@@ -185,14 +193,16 @@ def _text_of(error: Exception) -> str:
 
 
 def without_own(headers: Sequence[Header]) -> tuple[Header, ...]:
+    """Return the headers without those that retries add."""
     return tuple((name, value) for name, value in headers if not name.startswith((CONNECT, OWN)))
 
 
 def texts(headers: Sequence[Header]) -> dict[str, str]:
-    """By name. Of several values the last one counts."""
+    """Decode headers into a dictionary of texts. If a name repeats, its last value wins."""
     return {name: (value or b"").decode(errors="replace") for name, value in headers}
 
 
 def number(found: dict[str, str], name: str, default: int) -> int:
+    """Return the header `name` as a non-negative integer, or `default` if it is missing or invalid."""
     text = found.get(name, "")
     return int(text) if text.isascii() and text.isdigit() else default

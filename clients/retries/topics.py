@@ -19,14 +19,16 @@ REFUSALS = {KafkaError.TOPIC_AUTHORIZATION_FAILED, KafkaError.CLUSTER_AUTHORIZAT
 
 
 class SourceTopic(NamedTuple):
-    """A source topic, and how many retry topics it has."""
+    """The number of partitions of a source topic, and the number of its retry topics."""
 
     partitions: int
     levels: int
 
 
 def prepare(admin: AdminClient, group: str, sources: Collection[str], levels: int) -> dict[str, SourceTopic]:
-    """Create what is missing. An earlier configuration may have had more levels, and records may still wait there.
+    """Create the missing retry and dead-letter topics and partitions, and return the layout of each source topic.
+
+    Retry topics beyond `levels` count too: an earlier configuration may have left records there.
 
     Raises RetriesError and KafkaException.
     """
@@ -55,7 +57,7 @@ def _prepare(admin: AdminClient, group: str, source: str, levels: int, known: Ma
 
 
 def _create(admin: AdminClient, name: str, source: str, metadata: Any) -> None:
-    """As safe as the source topic, and for records that are a little larger."""
+    """Create a retry or dead-letter topic with the partitions and replication of its source, and a larger record size limit."""
     config = _settings(admin, source)
     size = int(config.pop("max.message.bytes", 0))
     if size:
@@ -68,7 +70,10 @@ def _create(admin: AdminClient, name: str, source: str, metadata: Any) -> None:
 
 
 def _settings(admin: AdminClient, source: str) -> dict[str, str]:
-    """Empty if this client may not see them. The defaults of the cluster apply then."""
+    """Return the settings for a new topic of this source.
+
+    They are empty if this client may not read the source's settings. The defaults of the cluster apply then.
+    """
     resource = ConfigResource(ConfigResource.Type.TOPIC, source)
     try:
         found = admin.describe_configs([resource], request_timeout=REQUEST_TIMEOUT_S)[resource].result(REQUEST_TIMEOUT_S)
@@ -81,7 +86,7 @@ def _settings(admin: AdminClient, source: str) -> dict[str, str]:
 
 
 def _wait(name: str, change: Any, code_of_others: int) -> None:
-    """Another member of the group may have done the same."""
+    """Wait for the creation of a topic or of partitions. Ignore the error `code_of_others`: another member was faster."""
     try:
         change.result(REQUEST_TIMEOUT_S)
     except KafkaException as error:

@@ -29,7 +29,7 @@ SETTINGS: Mapping[str, Any] = {
     "linger.ms": 0,
 }
 TOO_LARGE = {KafkaError.MSG_SIZE_TOO_LARGE, KafkaError.RECORD_LIST_TOO_LARGE}
-# Of a record, whenever it is sent.
+# Errors with which a record is refused however often it is sent.
 REFUSALS = {
     *(KafkaError.MSG_SIZE_TOO_LARGE, KafkaError.INVALID_MSG_SIZE, KafkaError.INVALID_MSG, KafkaError.INVALID_RECORD),
     *(KafkaError.RECORD_LIST_TOO_LARGE, KafkaError.POLICY_VIOLATION, KafkaError.TOPIC_AUTHORIZATION_FAILED),
@@ -52,14 +52,17 @@ class Transactions:
     """The transactional producer of one member."""
 
     def __init__(self, settings: Mapping[str, Any], committed: Committed) -> None:
-        """`committed` returns the committed offsets of partitions. It raises KafkaException."""
+        """Configure the producer. `committed` fetches the committed offsets of partitions, and may raise KafkaException."""
         self._settings = {**SETTINGS, **settings}
         self._committed = committed
         self._producer: Producer | None = None
         self._is_in_doubt = False
 
     def commit(self, outputs: Sequence[Output], offsets: Sequence[TopicPartition], group: Any) -> Refused | None:
-        """Raises Unready, and RetriesError for an error that does not pass."""
+        """Produce the outputs and commit the offsets in one transaction. Return the refusal of an output, or None on success.
+
+        Raises Unready for a transient error, and RetriesError for a permanent one.
+        """
         try:
             producer = self.ready_producer()
             if self._is_in_doubt and outputs and self._has(offsets):
@@ -80,7 +83,7 @@ class Transactions:
         return None
 
     def _adapt(self, refused: Refused) -> bool:
-        """Whether other settings, which apply from now on, may help.
+        """Change the producer's settings after a refusal, and return whether another attempt may succeed.
 
         A cluster refuses a batch because of one record, so each record becomes a batch. A record may fit its own topic only
         because its producer has compressed it better.
@@ -100,7 +103,10 @@ class Transactions:
             self._producer = None
 
     def ready_producer(self) -> Producer:
-        """A new producer ends what an earlier one with the same transactional id has left open. Raises KafkaException."""
+        """Return the transactional producer, creating and initializing it if there is none.
+
+        A new producer ends what an earlier one with the same transactional id has left open. Raises KafkaException.
+        """
         if self._producer is None:
             producer = Producer(self._settings)
             producer.init_transactions(TIMEOUT_S)
@@ -108,10 +114,12 @@ class Transactions:
         return self._producer
 
     def _has(self, offsets: Sequence[TopicPartition]) -> bool:
+        """Return whether the group's committed offsets have reached these offsets."""
         found = self._committed([TopicPartition(one.topic, one.partition) for one in offsets])
         return all(one.offset >= wanted.offset for one, wanted in zip(found, offsets, strict=True))
 
     def _recover(self, error: KafkaError) -> None:
+        """Abort the failed transaction if the error requires that. Otherwise, or if the abort fails, discard the producer."""
         if self._producer is not None and error.txn_requires_abort():
             with suppress(KafkaException):
                 self._producer.abort_transaction(TIMEOUT_S)
@@ -121,7 +129,7 @@ class Transactions:
 
 
 def _produce(producer: Producer, outputs: Sequence[Output]) -> Refused | None:
-    """Raises KafkaException for an error that may pass."""
+    """Send the outputs and wait for their acknowledgments. Return a refusal, or None. Raises KafkaException for other errors."""
     failures: dict[int, KafkaError] = {}
 
     def on_delivery(index: int, error: KafkaError | None, _message: Message) -> None:
@@ -162,6 +170,6 @@ def _send(producer: Producer, output: Output, on_delivery: Callable[[KafkaError 
 
 
 def problem(error: KafkaException) -> Exception:
-    """What to raise instead."""
+    """Translate a KafkaException into RetriesError if it is permanent, and otherwise into Unready."""
     reason = error.args[0]
     return RetriesError(sentence(reason)) if reason.code() in FINAL else Unready(sentence(reason))

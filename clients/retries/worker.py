@@ -4,7 +4,7 @@ A record ends in one of three ways: it is done, it moves to a retry topic, or it
 and the offset behind it are committed in one transaction. `Worker` uses the cluster only through `Cluster`, so that tests can
 replace it.
 
-Committed offsets have a note, by which a record is found that ends the process each time:
+Each committed offset has a note in its metadata. The notes identify a record that crashes the process each time:
 
 (empty)       the last owner of the partition stopped cleanly
 started:N     N owners began here, and none of them committed anything since
@@ -38,7 +38,7 @@ log = logging.getLogger("quorumlog.retries")
 ChainId = tuple[str, int]  # topic and partition
 RECORDS_MAX = 500  # in one transaction
 BYTES_MAX = 16 * 2**20  # of what is produced in one transaction
-WARY_MAX = 20  # ... after a crash
+WARY_MAX = 20  # records in one transaction after a crash
 COMMIT_S = 0.2
 LINGER_S = 0.02  # without another record, a transaction waits for this time
 IDLE_S = 0.1
@@ -47,21 +47,21 @@ STARTED, HANDLING = "started", "handling"
 
 
 class GroupOffset(NamedTuple):
-    """Where a group continues in a partition, and the note about it."""
+    """A group's offset in one partition, with the note that is committed as its metadata."""
 
     offset: int
     note: str = ""
 
 
 class Opened(NamedTuple):
-    """What the cluster knows of a retry chain."""
+    """The state of a newly assigned retry chain: its committed offsets, and the records that wait in its retry topics."""
 
     positions: Mapping[Spot, GroupOffset]  # without an entry, the group has not committed an offset
     waiting: Sequence[tuple[bytes | None, int, int]]  # as `RetryChain` takes them
 
 
 class Refused(NamedTuple):
-    """The cluster does not accept one of the outputs, whatever is tried."""
+    """A permanent refusal of one record of a transaction. `output` is its index among the outputs."""
 
     output: int
     reason: Exception
@@ -69,32 +69,35 @@ class Refused(NamedTuple):
 
 
 class Unready(Exception):
-    """The cluster cannot do this now. Call `attend`, and try again."""
+    """A transient failure of the cluster. The caller should call `attend`, and try again."""
 
 
 class Cluster(Protocol):
-    """What a worker needs. `poll` and `attend` may call the worker's `on_assigned`, `on_revoked` and `on_lost`."""
+    """The interface through which a worker reads, produces and commits.
+
+    `poll` and `attend` may call the worker's `on_assigned`, `on_revoked` and `on_lost`.
+    """
 
     def poll(self, timeout_s: float) -> Message | None: ...
     def attend(self) -> None:
         """Remain a member of the group for a short time, without receiving records."""
 
     def open(self, chains: Sequence[ChainId]) -> Mapping[ChainId, Opened]:
-        """Raises Unready."""
+        """Start reading these retry chains, and return their committed offsets and waiting records. Raises Unready."""
 
     def release(self, chains: Sequence[ChainId]) -> None: ...
     def commit(self, outputs: Sequence[Output], positions: Mapping[Spot, GroupOffset]) -> Refused | None:
-        """All or nothing. Raises Unready."""
+        """Produce the outputs and commit the offsets atomically. Return the refusal of an output, or None. Raises Unready."""
 
     def pause(self, spot: Spot) -> None: ...
     def resume(self, spot: Spot) -> None: ...
     def now(self) -> float:
-        """Unix time in seconds."""
+        """Return the Unix time in seconds."""
 
 
 @dataclass(frozen=True, slots=True)
 class Policy:
-    """Which records are tried again, and when."""
+    """The retry settings of a group: its delays, the exceptions that are not retried, and its limits."""
 
     group: str
     delays_s: Sequence[float]
@@ -105,15 +108,18 @@ class Policy:
 
 @dataclass(slots=True)
 class _Place:
-    """One spot. While a message is held, the partition is paused: the next ones are due later."""
+    """A worker's state for one source or retry partition: its offset, and the messages that are not due yet.
+
+    While a message is held, the partition is paused, because the following ones are due later.
+    """
 
     position: GroupOffset | None
-    is_noted: bool = False
+    is_noted: bool = False  # this owner has written its first note
     held: deque[Message] = field(default_factory=deque)
 
 
 class _Fate(NamedTuple):
-    """A record whose handling is over, and what is produced because of it."""
+    """A finished record that is not committed yet, with the records to produce for it."""
 
     spot: Spot
     record: Record
@@ -122,7 +128,10 @@ class _Fate(NamedTuple):
 
 
 class Worker:
-    """One member of a group. Its owner calls `step` again and again, and `close` at the end."""
+    """A group member that calls the handler for each record, and moves failed records to retry or dead-letter topics.
+
+    Its owner calls `step` in a loop, and `close` at the end.
+    """
 
     def __init__(self, cluster: Cluster, policy: Policy, handle: Callable[[Record], None]) -> None:
         self._cluster, self._policy, self._handle = cluster, policy, handle
@@ -132,8 +141,8 @@ class Worker:
         self._full: set[ChainId] = set()  # their source partitions are paused
         self._due_ms = math.inf  # of the first held message
         self._fates: list[_Fate] = []
-        self._positions: dict[Spot, GroupOffset] = {}  # to be committed with them
-        self._bytes = 0  # of their outputs
+        self._positions: dict[Spot, GroupOffset] = {}  # to be committed with the outputs of those records
+        self._bytes = 0  # the size of those outputs
         self._handling: Spot | None = None
         self._is_unsettled = False  # a commit of partitions that are still here may have succeeded or not
         self._suspects: dict[Spot, int] = {}  # with the number of records that are noted before they are handled
@@ -141,7 +150,10 @@ class Worker:
         self._committed_at = self._refreshed_at = cluster.now()
 
     def step(self) -> None:
-        """Handle one record at most. Raises RetriesError, and what is no `Exception` from the handler."""
+        """Handle at most one record, and commit if a transaction is due.
+
+        Raises RetriesError, and whatever the handler raises that is no `Exception`, such as SystemExit.
+        """
         if message := self._due():
             self._receive(message, is_due=True)
         else:
@@ -159,7 +171,7 @@ class Worker:
             self._commit()
 
     def close(self) -> None:
-        """Commit what is done. Another member continues from there."""
+        """Commit the finished records and release all partitions. Another member continues from there."""
         self.on_revoked(list(self._chains))
 
     # --- partitions come and go
@@ -168,6 +180,7 @@ class Worker:
         self._new += chains
 
     def on_revoked(self, chains: Sequence[ChainId]) -> None:
+        """Try to commit the finished records, with the notes of a clean stop, and release these chains."""
         for spot, place in self._places.items():
             # If the handler ends the process, the note about its record remains.
             if spot[:2] in chains and place.is_noted and place.position is not None and spot != self._handling:
@@ -180,7 +193,7 @@ class Worker:
         self.on_lost(chains)
 
     def on_lost(self, chains: Sequence[ChainId]) -> None:
-        """Another member may handle their records already. What is not committed has not happened."""
+        """Release these chains and discard their uncommitted results. Another member may already handle their records."""
         gone = set(chains)
         self._cluster.release([chain for chain in chains if chain in self._chains])
         self._new = [chain for chain in self._new if chain not in gone]
@@ -191,6 +204,7 @@ class Worker:
         self._full -= gone
 
     def _open(self) -> None:
+        """Load the state of newly assigned chains, retrying until the cluster is ready."""
         while self._new:
             try:
                 opened = self._cluster.open(self._new)
@@ -205,7 +219,10 @@ class Worker:
                 self._limit(chain)
 
     def _limit(self, chain: ChainId) -> None:
-        """While too many records wait, the source partition is paused: an outage does not move a whole topic."""
+        """Pause a source partition while too many of its records wait for a retry, and resume it at half that number.
+
+        This keeps an outage from moving a whole topic.
+        """
         source, count = Spot(*chain, 0), self._chains[chain].count
         if chain not in self._full and count >= self._policy.waiting_max:
             log.warning("%s-%d is paused: %d of its records wait for a retry", *chain, count)
@@ -218,10 +235,11 @@ class Worker:
     # --- messages
 
     def _patience_s(self) -> float:
+        """Return how long an idle poll may wait before a held message is due."""
         return max(0.0, min(IDLE_S, self._due_ms / 1000 - self._cluster.now()))
 
     def _due(self) -> Message | None:
-        """The next held message that is due."""
+        """Remove and return a held message that is due, or return None."""
         now_ms = self._cluster.now() * 1000
         if now_ms < self._due_ms:
             return None
@@ -241,6 +259,7 @@ class Worker:
         self._due_ms = min(self._due_ms, due_ms(place.held[0]))
 
     def _receive(self, message: Message, *, is_due: bool = False) -> None:
+        """Hold a message until it is due, move it behind an older record of its key, or handle it."""
         spot, record = message.spot, record_of(message)
         place = self._places.setdefault(spot, _Place(None))
         level = self._chains[spot[:2]].level_ahead(record.key, record.offset)
@@ -252,6 +271,7 @@ class Worker:
             self._try(message, record, place)
 
     def _try(self, message: Message, record: Record, place: _Place) -> None:
+        """Call the handler for a record, unless it is unreadable or has caused too many crashes, and queue the result."""
         crashes = self._note(message, place)
         if self._places.get(message.spot) is not place:
             return  # the partition has another owner now
@@ -270,6 +290,7 @@ class Worker:
         self._handling = None
 
     def _fail(self, message: Message, record: Record, error: Exception) -> None:
+        """Send a failed record to the next retry topic, or to the dead-letter topic if no further attempt is allowed."""
         policy, place = self._policy, _name(record)
         if isinstance(error, (GiveUp, Crash, *policy.give_up)) or record.attempt > len(policy.delays_s):
             log.error("%s goes to the dead-letter topic after %d attempts: %r", place, record.attempt, error)
@@ -281,7 +302,7 @@ class Worker:
         self._move(message, record, record.attempt, error, round((self._cluster.now() + delay_s) * 1000))
 
     def _move(self, message: Message, record: Record, level: int, error: Exception | None = None, due_ms: int = 0) -> None:
-        """To a retry topic: after a failure, or to wait for an older record of the key."""
+        """Queue a record for a retry topic: after a failure, or to wait for an older record of its key."""
         attempts = record.attempt if error else record.attempt - 1
         headers = moving_headers(record, group=self._policy.group, attempts=attempts, due_ms=due_ms, error=error)
         topic = retry_topic(self._policy.group, record.topic, level)
@@ -293,6 +314,7 @@ class Worker:
         return Output(dead_topic(self._policy.group, record.topic), partition, record.key, record.value, headers)
 
     def _finish(self, message: Message, record: Record, outputs: Sequence[Output], *, is_dead: bool = False) -> None:
+        """Add a finished record's outputs and its next offset to the pending transaction."""
         spot = message.spot
         self._fates.append(_Fate(spot, record, outputs, is_dead))
         self._bytes += sum(len(output.value or b"") for output in outputs)
@@ -310,7 +332,10 @@ class Worker:
         self._places[spot].position = self._positions[spot] = position
 
     def _note(self, message: Message, place: _Place) -> int:
-        """Commit that the record will be handled now, if this process may not survive it. Returns how many did not."""
+        """Commit a note before a record is handled, and return how many earlier owners crashed at this record.
+
+        A note is needed only for the first record of a partition, and while crashes are suspected.
+        """
         crashes, spot = 0, message.spot
         if place.is_noted and not self._suspects:
             return 0
@@ -330,13 +355,16 @@ class Worker:
         return crashes
 
     def _is_enough(self) -> bool:
-        """Whether the next transaction is large enough, or the last one long ago."""
+        """Return whether to commit now, because the pending transaction is large or the last commit is long ago."""
         count_max = WARY_MAX if self._wary else RECORDS_MAX
         is_large = len(self._fates) >= count_max or self._bytes >= BYTES_MAX
         return is_large or self._cluster.now() >= self._committed_at + COMMIT_S
 
     def _refresh(self) -> None:
-        """A cluster forgets offsets that are not committed for long, if the group does not subscribe to the topic (KIP-211)."""
+        """Once an hour, add all known offsets to the pending transaction, so that they do not expire.
+
+        A cluster expires old offsets of topics to which the group does not subscribe (KIP-211).
+        """
         now = self._cluster.now()
         if now < self._refreshed_at + REFRESH_S:
             return
@@ -346,6 +374,7 @@ class Worker:
                 self._positions.setdefault(spot, place.position)
 
     def _commit(self) -> None:
+        """Commit the pending transaction, retrying until it succeeds or its partitions are lost."""
         while self._positions:
             try:
                 self._commit_once()
@@ -354,7 +383,10 @@ class Worker:
                 self._cluster.attend()
 
     def _commit_once(self) -> None:
-        """Raises Unready, and RetriesError if a dead letter is refused."""
+        """Commit the pending transaction, replacing refused outputs by dead-letter records.
+
+        Raises Unready, and RetriesError if a dead-letter record is refused.
+        """
         while self._positions:
             outputs = [(number, output) for number, fate in enumerate(self._fates) for output in fate.outputs]
             refused = self._cluster.commit([output for _, output in outputs], self._positions)
@@ -367,7 +399,7 @@ class Worker:
         self._committed_at = self._cluster.now()
 
     def _refuse(self, number: int, refused: Refused) -> None:
-        """The record whose output is not accepted becomes a dead letter. One that is too large is divided."""
+        """Replace the refused outputs of a record by a dead-letter record, or split a dead-letter record that is too large."""
         (spot, record, outputs, is_dead), reason = self._fates[number], refused.reason
         if is_dead:
             if not refused.is_too_large or not (parts := smaller_parts(outputs)):
@@ -384,6 +416,6 @@ def _name(record: Record) -> str:
 
 
 def _parsed(position: GroupOffset | None) -> tuple[str, int]:
-    """Kind and number of a note. Offsets that other programs have committed may have other texts."""
+    """Parse the note of an offset into its kind and count. Return ("", 0) for any other text, which other programs may commit."""
     kind, _, count = position.note.partition(":") if position else ("", "", "")
     return (kind, int(count)) if kind in {STARTED, HANDLING} and count.isdecimal() else ("", 0)
