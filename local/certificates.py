@@ -1,10 +1,10 @@
 """A certificate authority, and the certificates of nodes, listeners and clients that it signs.
 
-ca.pem, ca.key                  the authority. Its key must stay with the operator.
-node-ID.pem, node-ID.key        by which nodes know each other: common name `node-ID`, organisation the cluster id
-host-N.pem, host-N.key          of all nodes of host number N, for other nodes and for clients: common name `host-N`
-listener-HOST.pem and .key      that a node shows to its clients, with the names by which they reach it
-client-NAME.pem and .key        that proves a client's name: common name NAME, no organisation, so that it is never a node
+ca.pem, ca.key                  the CA. Its key must stay with the operator.
+node-ID.pem, node-ID.key        identifies a node to its peers: common name `node-ID`, organisation the cluster id
+host-N.pem, host-N.key          shared by the nodes of host number N, for peers and clients: common name `host-N`
+listener-HOST.pem and .key      presented to clients, with the names by which they reach the node
+client-NAME.pem and .key        proves a client's name: common name NAME, no organisation, so that it is never a node
 """
 
 import datetime
@@ -33,7 +33,7 @@ class CertificateError(Exception):
 
 @dataclass(frozen=True, slots=True)
 class Pair:
-    """A certificate with its private key, and whether this run made it."""
+    """A certificate with its private key. `is_new` is true if it was just created, and false if it was loaded."""
 
     certificate: x509.Certificate
     key: ec.EllipticCurvePrivateKey
@@ -43,7 +43,7 @@ class Pair:
 
 @dataclass(frozen=True, slots=True)
 class CertificateSpec:
-    """A pair that the authority is to sign."""
+    """The description of a certificate for the CA to issue: file name, subject, host names and key usages."""
 
     file_name: str
     subject: x509.Name
@@ -52,21 +52,27 @@ class CertificateSpec:
 
 
 def node_pair(cluster_id: str, node_id: int, hosts: Sequence[str]) -> CertificateSpec:
-    """Each node is a server to its peers and a client of them."""
+    """Return the specification of a node's certificate, which is valid both as a server and as a client of its peers."""
     name = f"node-{node_id}"
     usages = [ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH]
     return CertificateSpec(name, _name(name, cluster_id), [name, "localhost", "127.0.0.1", *hosts], usages)
 
 
 def host_pair(cluster_id: str, number: int, hosts: Sequence[str]) -> CertificateSpec:
-    """It names every node that the host can have, so that more cores need no new certificate."""
+    """Return the specification of the certificate that all nodes of a host share.
+
+    It names every node that the host can have, so that more cores need no new certificate.
+    """
     name = host_name(number)
     usages = [ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH]
     return CertificateSpec(name, _name(name, cluster_id), [*hosts, *map(node_name, nodes_of_host(number))], usages)
 
 
 def check_host_names(number: int, names: Sequence[str]) -> None:
-    """Raises CertificateError for the name of another host's node. Nodes refuse a certificate that has one."""
+    """Check that no name for a host's certificate identifies a node of another host.
+
+    Raises CertificateError, because nodes refuse such a certificate.
+    """
     for name in names:
         if (node_id := node_id_in(name)) and host_number_of(node_id) not in (None, number):
             raise CertificateError(
@@ -76,7 +82,7 @@ def check_host_names(number: int, names: Sequence[str]) -> None:
 
 
 def check_host_pair(directory: Path, number: int, host: str) -> None:
-    """Raises CertificateError if the certificate with this number exists, and is that of another machine."""
+    """Check that the certificate of this host number, if it exists, names `host`. Raises CertificateError."""
     path = directory / f"{host_name(number)}.pem"
     try:
         certificate = x509.load_pem_x509_certificate(path.read_bytes())
@@ -101,18 +107,22 @@ def _dns_names(certificate: x509.Certificate) -> list[str]:
 
 
 def listener_pair(hosts: Sequence[str]) -> CertificateSpec:
-    """The first host gives the files their name."""
+    """Return the specification of the server certificate for Kafka clients. Its files are named after the first host."""
     return CertificateSpec(f"listener-{hosts[0]}", _name(hosts[0]), hosts, [ExtendedKeyUsageOID.SERVER_AUTH])
 
 
 def client_pair(name: str) -> CertificateSpec:
+    """Return the specification of a client certificate with this common name."""
     return CertificateSpec(f"client-{name}", _name(name), [], [ExtendedKeyUsageOID.CLIENT_AUTH])
 
 
 def make_certificates(
     directory: Path, *, cluster_id: str, specs: Sequence[CertificateSpec], life: datetime.timedelta
 ) -> list[Pair]:
-    """The authority and these pairs in `directory`, made where they are missing. Raises CertificateError."""
+    """Load or create the CA and the specified certificates in `directory`, and return them, the CA first.
+
+    Raises CertificateError.
+    """
     if not 1 <= len(cluster_id) <= ORGANISATION_MAX:
         raise CertificateError(f"a certificate names clusters by 1 to {ORGANISATION_MAX} characters, not {len(cluster_id)}")
     directory.mkdir(parents=True, exist_ok=True)
@@ -127,13 +137,13 @@ def make_certificates(
 
 
 def organisation(certificate: x509.Certificate) -> str:
-    """The cluster id that a certificate is made for; empty if it names none."""
+    """Return the cluster id in a certificate's organisation field, or "" if it has none."""
     names = certificate.subject.get_attributes_for_oid(NameOID.ORGANIZATION_NAME)
     return str(names[0].value) if names else ""
 
 
 def _load_pair(directory: Path, name: str) -> Pair | None:
-    """The pair of a name, or None if neither file is there."""
+    """Load a certificate and its key by their file name. Return None if neither file exists."""
     certificate_path, key_path = directory / f"{name}.pem", directory / f"{name}.key"
     if not certificate_path.exists() and not key_path.exists():
         return None

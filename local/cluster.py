@@ -45,7 +45,7 @@ STOP_TIMEOUT_S = 30.0
 
 @dataclass(frozen=True, slots=True)
 class NodeStatus:
-    """How a node is right now: state is ready, running (not ready; `reason` says why), paused or stopped."""
+    """The current state of a local node: ready, running (not ready; `reason` says why), paused or stopped."""
 
     node: LocalNode
     state: str
@@ -54,8 +54,10 @@ class NodeStatus:
 
 
 class StillCopying(LocalClusterError):
-    """A node is in service, and copies what it lacks for longer than was to be waited. It is left running: killed, it would begin
-    again."""
+    """The error for a node that is in service, but is still catching up when the wait for it times out.
+
+    The node is left running, because it would have to start copying again if it were killed.
+    """
 
 
 class LocalProcesses:
@@ -72,7 +74,9 @@ class LocalProcesses:
         node_command: Sequence[str] | None = None,
         on_wait: Callable[[], None] = lambda: None,
     ) -> None:
-        """`on_wait` is called again and again while a start waits; what it raises ends the start, and leaves no process.
+        """Prepare to manage the nodes in `directory`, without starting any.
+
+        `on_wait` is called repeatedly while a start waits; an exception from it ends the start, and leaves no process.
 
         Raises LocalClusterError if the node program cannot run in this installation.
         """
@@ -85,7 +89,7 @@ class LocalProcesses:
         self._children: dict[int, Process] = {}
         self.is_restored_in_part = False
 
-    # What there is
+    # Files and nodes
 
     @property
     def cluster_file(self) -> Path:
@@ -97,7 +101,7 @@ class LocalProcesses:
 
     @property
     def layout(self) -> Layout:
-        """Raises LocalClusterError if no cluster was ever set up here."""
+        """The cluster's layout, read from its directory. Raises LocalClusterError if no cluster was ever set up there."""
         layout = read_layout(self.directory)
         if layout is None:
             raise LocalClusterError(f"no cluster in {self.directory}: 'quorumlog local up --dir {self.directory}' creates one")
@@ -118,7 +122,7 @@ class LocalProcesses:
         return nodes[node_id - 1]
 
     def pid(self, node_id: int) -> int | None:
-        """The pid of a node's process, or None if it does not run."""
+        """Return the pid of a node's process, or None if it is not running."""
         return self._pid_of(self.node(node_id))
 
     def status(self) -> list[NodeStatus]:
@@ -175,14 +179,14 @@ class LocalProcesses:
         pids = [pid for node in self.nodes if (pid := self._pid_of(node)) is not None]
         for pid in pids:
             send_signal(pid, signal.SIGTERM)
-            send_signal(pid, signal.SIGCONT)  # a paused one takes its TERM only when it wakes
+            send_signal(pid, signal.SIGCONT)  # a paused process handles SIGTERM only after it resumes
         deadline = time.monotonic() + timeout_s
         for pid in pids:
             wait_gone(pid, max(deadline - time.monotonic(), 0))
         self.kill_all()
 
     def kill_all(self) -> None:
-        """Leave no process of this directory behind, at once and without a clean stop."""
+        """Kill all node processes of this directory at once, without a clean stop, and remove cluster.json."""
         layout = read_layout(self.directory)
         for node in layout.nodes(self.directory) if layout else []:
             self._kill(node)
@@ -263,6 +267,7 @@ class LocalProcesses:
                 time.sleep(POLL_S)
 
     def _give_up(self, waiting: Sequence[LocalNode], reasons: Mapping[int, str], timeout_s: float) -> NoReturn:
+        """Raise the error for nodes that were not ready in time: StillCopying if all of them are only catching up."""
         for node in waiting:
             if not (reason := reasons[node.node_id]).startswith(CATCHING_UP):
                 raise LocalClusterError(f"node {node.node_id} is not ready after {timeout_s:g} s: {reason}\n{quoted_log(node)}")
@@ -270,13 +275,13 @@ class LocalProcesses:
         raise StillCopying(f"after {timeout_s:g} s {states}. It keeps running; `quorumlog local status` shows when it is ready")
 
     def take_exited(self) -> list[tuple[int, int]]:
-        """(node id, return code) of every child of ours that ended since the last call."""
+        """Return (node id, return code) for each child process that has exited since the last call."""
         ended = [(node_id, code) for node_id, child in self._children.items() if (code := child.poll()) is not None]
         for node_id, _ in ended:
             del self._children[node_id]
         return ended
 
-    # Inside
+    # Internals
 
     def _pid_of(self, node: LocalNode) -> int | None:
         self._reap()
@@ -323,7 +328,10 @@ class LocalProcesses:
         self._children.clear()
 
     def _restore_all(self, nodes: Sequence[LocalNode], url: str) -> None:
-        """One after the other, because the first one copies the objects for all. Each report is in its node's log."""
+        """Restore each node from the object store at `url`.
+
+        The nodes take turns, because the first one copies the objects for all. Each report is in its node's log.
+        """
         for node in nodes:
             words = [f"--from={url}", f"--config={node.config_file}", f"--nodes={','.join(str(one.node_id) for one in nodes)}"]
             words += (f"--set={key}={value}" for key, value in self._settings_of(node).items())
@@ -340,7 +348,7 @@ class LocalProcesses:
         self._children.clear()
 
     def _settings_of(self, node: LocalNode) -> dict[str, str]:
-        """A cluster that has a bucket in its directory uses it at each start."""
+        """Return a node's settings with their placeholders filled in, and with the directory's bucket if it has one."""
         tiered = {"remote_storage_url": str(self.bucket)} if self.bucket.is_dir() else {}
         return tiered | {
             key: value.replace("{node_id}", str(node.node_id)).replace("{kafka}", node.kafka)
@@ -359,6 +367,7 @@ class LocalProcesses:
         self._children[node.node_id] = spawn(command, node.log_file, variables, die_with_parent=self._die_with_parent)
 
     def _refuse_exited(self, node: LocalNode) -> None:
+        """Raise LocalClusterError with the end of the node's log if its process is not running."""
         if self._pid_of(node) is not None:
             return
         child = self._children.get(node.node_id)
@@ -379,12 +388,18 @@ class LocalProcesses:
 
 
 def environment() -> dict[str, str]:
-    """Our environment without settings of nodes: those of one node (in its container, say) must not reach a local cluster."""
+    """Return this process's environment without the QUORUMLOG_ variables.
+
+    They may configure another node, for example in its container, and must not reach a local cluster.
+    """
     return {name: value for name, value in os.environ.items() if not name.startswith("QUORUMLOG_")}
 
 
 def unreadiness(address: str, on_warning: Callable[[str], None] = lambda _: None) -> str:
-    """Why the node behind an HTTP address (host:port) is not ready yet; empty if it is. A ready node can have a warning."""
+    """Return why the node at an HTTP address (host:port) is not ready, or "" if it is ready.
+
+    If the response has a warning, it is passed to `on_warning`, even for a ready node.
+    """
     import http.client
     import ssl
 
@@ -395,7 +410,7 @@ def unreadiness(address: str, on_warning: Callable[[str], None] = lambda _: None
     except (ConnectionRefusedError, TimeoutError) as error:
         return f"{address} does not answer: {error}"
     except (OSError, http.client.HTTPException):
-        # Perhaps http_tls is set. A program that has the port of a node on this machine is not worth a certificate.
+        # Perhaps http_tls is set. The certificate is not verified, because the node is on this machine.
         no_trust = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
         no_trust.check_hostname, no_trust.verify_mode = False, ssl.CERT_NONE
         secure = http.client.HTTPSConnection(host, int(port), timeout=PROBE_TIMEOUT_S, context=no_trust)
@@ -406,6 +421,7 @@ def unreadiness(address: str, on_warning: Callable[[str], None] = lambda _: None
 
 
 def _requested(connection: "HTTPConnection", on_warning: Callable[[str], None]) -> str:
+    """Request /readyz, close the connection, and return why the node is not ready, or "" if it is ready."""
     try:
         connection.request("GET", "/readyz")
         response = connection.getresponse()
@@ -433,11 +449,11 @@ def _reason_in(body: str) -> str:
 
 
 def describe_exit(code: int) -> str:
-    """A return code in words: 'exited with status 3', 'was ended by SIGKILL'."""
+    """Return a process's return code in words: 'exited with status 3', 'was ended by SIGKILL'."""
     return f"exited with status {code}" if code >= 0 else f"was ended by {signal.Signals(-code).name}"
 
 
 def quoted_log(node: LocalNode) -> str:
-    """The node's last words, indented under the name of its log."""
+    """Return the last lines of a node's log, indented under the name of the log file."""
     lines = node.log_tail().splitlines() or ["(empty)"]
     return "\n".join([f"end of {node.log_file}:", *(f"  {line}" for line in lines)])

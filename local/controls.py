@@ -1,4 +1,4 @@
-"""What a test can do with either kind of cluster: nodes in its own process (`Cluster`), or node processes (`LocalCluster`)."""
+"""The test controls that both kinds of cluster share: in-process nodes (`Cluster`) and node processes (`LocalCluster`)."""
 
 import asyncio
 import uuid
@@ -20,7 +20,7 @@ from .records import Record, read_records
 T = TypeVar("T")
 TIMEOUT_S = 60.0
 ENDING = ("PrepareCommit", "PrepareAbort")  # states of a transaction whose markers are being written
-TEST_SETTINGS: Mapping[str, object] = {  # a first group, and a first transaction, need not wait for more than a test has
+TEST_SETTINGS: Mapping[str, object] = {  # so that the first group and the first transaction start quickly
     "group_initial_rebalance_delay_ms": 0,
     "offsets_topic_num_partitions": 1,
     "transaction_state_log_num_partitions": 1,
@@ -28,7 +28,7 @@ TEST_SETTINGS: Mapping[str, object] = {  # a first group, and a first transactio
 
 
 class Addresses(Protocol):
-    """Of one node, as host:port."""
+    """The id of a node, and its Kafka and HTTP addresses as host:port."""
 
     @property
     def node_id(self) -> int: ...
@@ -76,39 +76,39 @@ class Controls(ABC):
 
     @abstractmethod
     def close(self) -> None:
-        """End all nodes. Fine if they have ended already."""
+        """End all nodes. Does nothing if they have ended already."""
 
     @property
     @abstractmethod
     def is_up(self) -> bool:
-        """From the beginning of the block until `close`."""
+        """Whether the cluster is running: true from the start of the `with` block until `close`."""
 
     # --- addresses
 
     @property
     @abstractmethod
     def nodes(self) -> Sequence[Addresses]:
-        """By ascending id, from 1."""
+        """The addresses of all nodes, in the order of their ids, which start at 1."""
 
     @property
     def bootstrap_servers(self) -> str:
-        """host:port of every node, as Kafka clients take it."""
+        """The Kafka addresses of all nodes, as a value for a client's `bootstrap.servers`."""
         return ",".join(node.kafka for node in self.nodes)
 
     @property
     def schema_registry_url(self) -> str:
-        """The registry of the first available node. Each node has one at its address `http`."""
+        """The URL of the schema registry on the first available node. Each node serves one at its `http` address."""
         return f"http://{self.nodes[min(self._available(), default=1) - 1].http}"
 
     # --- nodes
 
     @abstractmethod
     def states(self) -> dict[int, str]:
-        """For each node id: `ready`, `running` (not ready), `paused` or `stopped`."""
+        """Return the state of each node by its id: `ready`, `running` (not ready), `paused` or `stopped`."""
 
     @abstractmethod
     def log(self, node_id: int) -> str:
-        """What a node has logged, over all its starts."""
+        """Return what a node has logged, over all its starts."""
 
     @abstractmethod
     def kill(self, node_id: int) -> None:
@@ -120,7 +120,7 @@ class Controls(ABC):
 
     @abstractmethod
     def pause(self, node_id: int) -> None:
-        """Let a node stand still, with its connections open."""
+        """Freeze a node until `resume`. Its connections stay open."""
 
     @abstractmethod
     def resume(self, node_id: int) -> None:
@@ -156,7 +156,7 @@ class Controls(ABC):
             self.throttle(None, client_id=client_id)
 
     def throttle(self, bytes_per_s: int | None, *, client_id: str | None = None) -> None:
-        """Set the quotas for producing and fetching, of one client id or of each. None removes them."""
+        """Set the produce and fetch quotas of one client id, or the default of all client ids. A rate of None removes them."""
         rates = dict.fromkeys(("producer_byte_rate", "consumer_byte_rate"), bytes_per_s)
         self._at_any_node(lambda probe: probe.quotas.alter({"client-id": client_id}, rates))
         (self._throttled.discard if bytes_per_s is None else self._throttled.add)(client_id)
@@ -205,11 +205,11 @@ class Controls(ABC):
         self._at_any_node(delete)
 
     def topics(self) -> list[str]:
-        """The names of all topics, sorted, without the internal ones: those that begin with an underscore."""
+        """Return the sorted names of all topics, except the internal ones, which begin with an underscore."""
         return sorted(name for name in self._at_any_node(NodeProbe.metadata).topics if not name.startswith("_"))
 
     def records(self, topic: str) -> list[Record]:
-        """All records that a consumer with `read_committed` can read now, by partition and offset."""
+        """Return all records of a topic that a `read_committed` consumer can read now, sorted by partition and offset."""
         offsets = eventually(partial(self._readable_offsets, topic), TIMEOUT_S)
         servers = ",".join(self.nodes[node_id - 1].kafka for node_id in self._available())
         return read_records(servers, topic, offsets, timeout_s=TIMEOUT_S)
@@ -217,7 +217,7 @@ class Controls(ABC):
     # --- groups and transactions
 
     def group_members(self) -> list[GroupMember]:
-        """The members of all consumer groups, each with `group`, `member_id` and `client_id`."""
+        """Return the members of all consumer groups, each with `group`, `member_id` and `client_id`."""
         return eventually(
             lambda: [one for node_id in self._available() for one in self._probe(node_id).group_members()], TIMEOUT_S
         )
@@ -252,17 +252,17 @@ class Controls(ABC):
     # --- roles
 
     def leader(self, topic: str, partition: int = 0) -> int:
-        """The id of the node that leads a partition. Waits until that node is available."""
+        """Return the id of the node that leads a partition. Waits until that node is available."""
         return self._holder_of(
             f"the leader of {topic}-{partition}", lambda one: one.metadata().placement(topic, partition).leader
         )
 
     def controller(self) -> int:
-        """The id of the active controller. Waits until that node is available."""
+        """Return the id of the active controller. Waits until that node is available."""
         return self._holder_of("the controller", NodeProbe.controller)
 
     def coordinator(self, name: str, *, is_transactional_id: bool = False) -> int:
-        """The id of the coordinator of a group, or of a transactional id. Waits until that node is available."""
+        """Return the id of the coordinator of a group or of a transactional id. Waits until that node is available."""
         find = partial(NodeProbe.coordinator, key=name, is_transactional_id=is_transactional_id)
         return self._holder_of(f"the coordinator of {name!r}", find)
 
@@ -284,11 +284,11 @@ class Controls(ABC):
 
     @abstractmethod
     def _available(self) -> list[int]:
-        """The best one for a request first."""
+        """Return the ids of the available nodes, starting with the best one to send a request to."""
 
     @abstractmethod
     def _probe(self, node_id: int) -> NodeProbe:
-        """Sends requests to this node, past the faults that are meant for clients."""
+        """Return a probe that sends requests to this node, bypassing the faults that were injected for clients."""
 
     def _some_available(self) -> list[int]:
         if available := self._available():
@@ -299,6 +299,8 @@ class Controls(ABC):
         return eventually(lambda: request(self._probe(self._some_available()[0])), TIMEOUT_S)
 
     def _holder_of(self, role: str, find: Callable[[NodeProbe], int]) -> int:
+        """Return the id of the node that `find` reports for a role. Retries until that node is available."""
+
         def attempt(probe: NodeProbe) -> int:
             if (node_id := find(probe)) not in self._available():
                 raise NotYet(f"{role} is {f'node {node_id}, which is out of service' if node_id > 0 else 'not elected'}")
@@ -325,7 +327,11 @@ class Controls(ABC):
         return first
 
     def _readable_offsets(self, topic: str) -> list[range]:
-        """Of each partition. A commit is acknowledged before its markers are written, and a new leader may not know its end."""
+        """Return the range of offsets that a `read_committed` consumer can read in each partition.
+
+        Raises NotYet while a transaction is ending, because a commit is acknowledged before its markers are written. A new leader
+        may not know its end offset yet, either.
+        """
         available = self._some_available()
         if ending := [name for node_id in available for name in self._probe(node_id).transactions(*ENDING)]:
             raise NotYet(f"the transaction of {ending[0]!r} is still ending")
@@ -342,10 +348,10 @@ class Controls(ABC):
 
 
 def with_test_settings(settings: Mapping[str, object]) -> dict[str, str]:
-    """The settings of a node in a test."""
+    """Return the default node settings for tests, overridden by `settings`, with all values as strings."""
     return _texts({**TEST_SETTINGS, **settings})
 
 
 def _texts(settings: Mapping[str, object]) -> dict[str, str]:
-    """As a config file would spell them: true and false are lower case."""
+    """Convert the values to strings as a config file spells them: true and false are lower case."""
     return {name: str(value).lower() if isinstance(value, bool) else str(value) for name, value in settings.items()}

@@ -40,12 +40,12 @@ LOG_TAIL_BYTES = 16_384
 
 
 class LocalClusterError(Exception):
-    """The cluster could not do what was requested; the message says why, and ends in the node's last words if there are any."""
+    """The error of a failed operation on a local cluster. The message ends with the node's last log lines, if any."""
 
 
 @dataclass(frozen=True, slots=True)
 class LocalNode:
-    """Where one node of a local cluster lives. Addresses are host:port."""
+    """The addresses (host:port) and file paths of one node of a local cluster."""
 
     node_id: int
     kafka: str
@@ -57,11 +57,11 @@ class LocalNode:
 
     @property
     def run_words(self) -> tuple[str, ...]:
-        """The words on the command line of its process, and of no other."""
+        """The command-line arguments that run this node, and that identify its process."""
         return ("run", "--config", str(self.config_file))
 
     def log_tail(self, line_count: int = LOG_TAIL_LINES) -> str:
-        """The last lines of its log; empty if there is none."""
+        """Return the last lines of the node's log, or "" if there is no log."""
         try:
             with self.log_file.open("rb") as log:
                 log.seek(max(self.log_file.stat().st_size - LOG_TAIL_BYTES, 0))
@@ -72,26 +72,29 @@ class LocalNode:
 
 @dataclass(frozen=True, slots=True)
 class Layout:
-    """What a directory was set up for. `settings` go to every node; `{node_id}` in a value stands for the node's own,
-    `{kafka}` for its first address."""
+    """The saved setup of a local cluster: its id, size, ports and settings.
+
+    `settings` apply to every node. In a value, `{node_id}` is replaced by the node's id, and `{kafka}` by its Kafka address.
+    """
 
     cluster_id: str
     node_count: int
     base_port: int
     settings: dict[str, str] = field(default_factory=dict)
     formatted: bool = False
-    added_count: int = 0  # the last ones were added later
+    added_count: int = 0  # how many of the nodes with the highest ids were added after the first start
 
     @property
     def voter_ids(self) -> range:
-        """The first voters: one, three or five of the first nodes. The others observe."""
+        """The ids of the initial voters: the first one, three or five nodes. The other nodes are observers."""
         return range(1, voter_count(self.node_count - self.added_count) + 1)
 
     def is_added(self, node_id: int) -> bool:
+        """Return whether a node was added after the cluster was created."""
         return node_id > self.node_count - self.added_count
 
     def with_another(self) -> "Layout":
-        """One more node. Raises LocalClusterError if there are too many."""
+        """Return a copy of this layout with one more node. Raises LocalClusterError if there are too many."""
         return _checked(replace(self, node_count=self.node_count + 1, added_count=self.added_count + 1))
 
     def nodes(self, directory: Path) -> list[LocalNode]:
@@ -111,12 +114,12 @@ class Layout:
 
 
 def voter_count(node_count: int) -> int:
-    """Of a cluster of this size, if nobody chooses the voters: 1, 3 or 5."""
+    """Return the default number of voters for a cluster of this size: 1, 3 or 5."""
     return min(node_count - (node_count % 2 == 0), VOTER_COUNT_MAX)
 
 
 def read_layout(directory: Path) -> Layout | None:
-    """The layout of a directory, or None if there is no cluster in it. Raises LocalClusterError if it cannot be read."""
+    """Return the layout saved in a directory, or None if it has no cluster. Raises LocalClusterError if the file is damaged."""
     path = directory / "layout.json"
     try:
         return Layout(**json.loads(path.read_text()))
@@ -131,7 +134,10 @@ def write_layout(directory: Path, layout: Layout) -> None:
 
 
 def plan_layout(held: Layout | None, node_count: int | None, base_port: int | None, settings: Mapping[str, str]) -> Layout:
-    """The layout to run: what was held, with the requested ports and settings. Raises LocalClusterError for another count."""
+    """Return the layout to start: the saved one (`held`) or a new one, with the requested ports and settings.
+
+    Raises LocalClusterError if the node count differs from the saved one.
+    """
     if held is None:
         count = DEFAULT_NODE_COUNT if node_count is None else node_count
         return _checked(Layout(_new_cluster_id(), count, base_port or DEFAULT_BASE_PORT, dict(settings)))
@@ -150,12 +156,12 @@ def _checked(layout: Layout) -> Layout:
 
 
 def _new_cluster_id() -> str:
-    """22 characters, as Kafka's own cluster ids have; no dash in front, which a command line would take for an option."""
+    """Return a random cluster id of 22 characters, like Kafka's. It has no dash, which could make it look like an option."""
     return base64.urlsafe_b64encode(uuid.uuid4().bytes).decode().rstrip("=").replace("-", "_")
 
 
 def config_fields(node: LocalNode, nodes: Sequence[LocalNode], layout: Layout) -> dict[str, str | int]:
-    """The settings that make a node this node; everything else has its default."""
+    """Return the settings for a node's config file: its identity, data directory, addresses and the voters."""
     voters = ",".join(f"{voter.node_id}@{voter.peer}" for voter in nodes if voter.node_id in layout.voter_ids)
     learner: dict[str, str | int] = {"quorum_learner": True} if layout.is_added(node.node_id) else {}  # it can become a voter
     return learner | {
@@ -172,12 +178,15 @@ def config_fields(node: LocalNode, nodes: Sequence[LocalNode], layout: Layout) -
 
 
 def toml_text(fields: Mapping[str, str | int]) -> str:
-    """Flat TOML. A JSON string is a TOML basic string, but for characters beyond the BMP, which are left unescaped."""
+    """Return the fields as flat TOML.
+
+    Values are written as JSON, whose strings are valid TOML if characters beyond the BMP are left unescaped.
+    """
     return "".join(f"{key} = {json.dumps(value, ensure_ascii=False)}\n" for key, value in fields.items())
 
 
 def cluster_file_text(nodes: Sequence[LocalNode], pids: Mapping[int, int | None]) -> str:
-    """cluster.json: the contract with programs that find a running cluster by its directory."""
+    """Return the content of cluster.json, which other programs read to find a running cluster by its directory."""
     fields = [
         {
             "id": node.node_id,
@@ -194,7 +203,7 @@ def cluster_file_text(nodes: Sequence[LocalNode], pids: Mapping[int, int | None]
 
 
 def write_atomic(path: Path, text: str, *, mode: int = 0o600) -> None:
-    """Replace a file so that a reader finds the old or the new text whole. Settings in it can be secrets."""
+    """Replace a file atomically. By default only its owner can read it, because settings can be secrets."""
     draft = path.with_name(f".{path.name}.{os.getpid()}")
     with open(draft, "w", encoding="utf-8", opener=lambda name, flags: os.open(name, flags, mode)) as file:
         file.write(text)
@@ -203,12 +212,13 @@ def write_atomic(path: Path, text: str, *, mode: int = 0o600) -> None:
 
 def write_new(path: Path, content: bytes, mode: int) -> None:
     # O_EXCL with the mode: a secret is never readable by others, and no existing file is overwritten.
+    """Create a file with these permissions. Raises FileExistsError if it exists."""
     with os.fdopen(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode), "wb") as file:
         file.write(content)
 
 
 def refuse_taken_ports(nodes: Sequence[LocalNode]) -> None:
-    """Raises LocalClusterError naming the first port that someone listens on already."""
+    """Check that all ports of these nodes are free. Raises LocalClusterError for the first one that is in use."""
     for node in nodes:
         for use, address in (("Kafka", node.kafka), ("peers", node.peer), ("HTTP", node.http)):
             if not is_free(int(address.rpartition(":")[2])):
@@ -224,7 +234,7 @@ def is_free(port: int) -> bool:
 
 
 def bound_socket(host: str, port: int) -> socket.socket:
-    """As for a node, a port is free although connections of an earlier owner are still in TIME_WAIT. Raises OSError."""
+    """Return a TCP socket bound to the address. As for a node, connections in TIME_WAIT do not block the port. Raises OSError."""
     if port and ALLOWS_OVERLAP:
         _bind(HOST if host == ALL_INTERFACES else ALL_INTERFACES, port).close()
     return _bind(host, port)
@@ -249,7 +259,7 @@ class ReservedPorts:
     """
 
     def __init__(self, node_count: int) -> None:
-        """Raises LocalClusterError if every block is taken."""
+        """Reserve a random block with free ports for `node_count` nodes. Raises LocalClusterError if every block is taken."""
         for base_port in random.sample(FREE_BLOCKS, len(FREE_BLOCKS)):
             lock = _bind_lock(base_port)
             if lock is None:

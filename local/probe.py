@@ -43,7 +43,7 @@ class NotYet(LocalClusterError):
 
 @dataclass(frozen=True, slots=True)
 class Placement:
-    """The nodes of one partition. `leader` is -1 if there is none."""
+    """The leader, the replicas and the in-sync replicas of one partition. `leader` is -1 if there is none."""
 
     leader: int
     replicas: tuple[int, ...]
@@ -52,7 +52,7 @@ class Placement:
 
 @dataclass(frozen=True, slots=True)
 class Metadata:
-    """What one node reports. `brokers` are those in service; each topic has its partitions in order."""
+    """The cluster metadata that one node reports: the brokers in service, and each topic's partitions in order."""
 
     brokers: frozenset[int]
     topics: Mapping[str, Sequence[Placement]]
@@ -69,7 +69,7 @@ class Metadata:
         return partitions[partition]
 
     def unsettled(self, available: frozenset[int]) -> Iterator[str]:
-        """What still has to change, if these nodes run and the others do not."""
+        """Yield each reason why the cluster has not settled yet, given that exactly the `available` nodes run."""
         if self.brokers != available:
             yield f"nodes {sorted(available)} run, and nodes {sorted(self.brokers)} are in service"
         for topic, partitions in self.topics.items():
@@ -112,7 +112,7 @@ class NodeProbe:
     """Sends requests to one node. Call its methods within `eventually`: they raise AdminError and NotYet."""
 
     def __init__(self, send: Callable[[Request], Struct]) -> None:
-        """`send` returns the node's response, or raises OSError."""
+        """Create a probe on top of `send`, which returns the node's response or raises OSError."""
         self._transport = transport = _OneNode(send)
         self.topics, self.configs, self.quotas = Topics(transport), Configs(transport), Quotas(transport)
         self.queues = Queues(transport, self.topics, self.configs)
@@ -130,7 +130,10 @@ class NodeProbe:
         return int(_checked(response.coordinators[0]).node_id)
 
     def offsets(self, topic: str, partition: int) -> range:
-        """From the log start offset to the last stable offset. This node must be the leader, but need not know it yet."""
+        """Return a partition's offsets from the log start offset to the last stable offset.
+
+        This node must be the leader, but need not know it yet.
+        """
         return range(self._offset(topic, partition, EARLIEST), self._offset(topic, partition, LATEST))
 
     def _offset(self, topic: str, partition: int, timestamp: int) -> int:
@@ -148,7 +151,7 @@ class NodeProbe:
             raise error
 
     def group_members(self) -> Iterator[GroupMember]:
-        """Of the groups that this node coordinates."""
+        """Yield the members of the groups that this node coordinates."""
         for listed in self._request(ApiKey.LIST_GROUPS).groups:
             if listed.group_state == "Empty":
                 continue
@@ -160,12 +163,13 @@ class NodeProbe:
                 yield GroupMember(listed.group_id, one.member_id, one.client_id)
 
     def stable_members(self, group: str) -> int:
-        """How many members of a group have their partitions; none during a rebalance. This node must be the coordinator."""
+        """Return the number of members of a stable group, or 0 during a rebalance. This node must be the coordinator."""
         if not any(one.group_id == group and one.group_state == "Stable" for one in self._request(ApiKey.LIST_GROUPS).groups):
             return 0
         return sum(member.group == group for member in self.group_members())
 
     def expel(self, member: GroupMember) -> None:
+        """Remove a member from its consumer group or share group. A member that has left already is ignored."""
         gone, members = ErrorCode.unknown_member_id, [{"member_id": member.member_id}]
         for result in self._request(ApiKey.LEAVE_GROUP, gone, group_id=member.group, members=members).members:
             if _checked(result, gone).error_code:  # it may be a member of a share group
@@ -175,7 +179,7 @@ class NodeProbe:
                 )
 
     def transactions(self, *states: str) -> list[str]:
-        """The transactional ids in these states that this node coordinates."""
+        """Return the transactional ids that this node coordinates and that are in one of these states."""
         return [one.transactional_id for one in self._request(ApiKey.LIST_TRANSACTIONS, state_filters=states).transaction_states]
 
     def fence(self, transactional_id: str) -> None:
@@ -192,7 +196,10 @@ class NodeProbe:
 
 
 def eventually(attempt: Callable[[], T], timeout_s: float) -> T:
-    """Repeat an attempt while its error may pass. Raises LocalClusterError with the last reason."""
+    """Retry `attempt` until it succeeds, and return its result.
+
+    Raises LocalClusterError at the timeout, or for an error that is not retriable.
+    """
     pauses = wait_exponential(multiplier=0.002, max=0.05)
     retry = Retrying(retry=retry_if_exception_type(NotYet), wait=pauses, stop=stop_after_delay(timeout_s), reraise=True)
     try:
@@ -211,7 +218,7 @@ def _translated(attempt: Callable[[], T]) -> T:
 
 
 def send_over_tcp(address: str, request: Request) -> Struct:
-    """The response of a listener without TLS and SASL. Raises OSError."""
+    """Send a request over a new connection without TLS and SASL, and return the response. Raises OSError."""
     try:
         with closing(Connection(address, Security(), CLIENT_ID, REQUEST_TIMEOUT_S)) as connection:
             return connection.send(request, REQUEST_TIMEOUT_S)

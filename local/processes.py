@@ -1,4 +1,4 @@
-"""Processes of this machine, driven from outside: started so that none is left behind, found again by command line, signalled.
+"""Starts, finds, signals and waits for processes on this machine.
 
 A node process is known by the words of its command line, never by a remembered pid: a pid may belong to a stranger by now.
 """
@@ -73,7 +73,7 @@ def _popen(
 
 
 class _Spawner:
-    """One thread that lives as long as this process and is the parent of every bound child.
+    """The long-lived thread that starts every child process that must die with this process.
 
     The kernel sends the death signal when the *thread* that started the child ends (prctl(2)), so a test that starts its
     cluster from a short-lived thread would lose it. Daemonic: it must not keep the interpreter from exiting.
@@ -99,18 +99,21 @@ class _Spawner:
 
 @functools.lru_cache(maxsize=1)
 def _spawner(_pid: int) -> _Spawner:
-    """The spawner of this process; a forked child inherits no thread and gets its own."""
+    """Return the spawner of this process. A forked child inherits no thread, and gets its own spawner."""
     return _Spawner()
 
 
 def find_process(words: Sequence[str]) -> int | None:
-    """The pid of the living process whose command line holds `words` side by side, or None. Its own children do not count."""
+    """Return the pid of the running process whose command line contains `words` in sequence, or None.
+
+    Children of a matching process are ignored.
+    """
     matches = {pid for pid in psutil.pids() if _contains(command_line(pid), words)}
     return min((pid for pid in matches if parent_of(pid) not in matches), default=None)
 
 
 def usable_cores() -> set[int]:
-    """Raises LocalClusterError on a system that cannot bind a process to cores."""
+    """Return the CPU cores that this process may run on. Raises LocalClusterError if the system has no CPU affinity."""
     if not hasattr(os, "sched_getaffinity"):
         raise LocalClusterError("pin_cores needs Linux: this system cannot bind a process to cores")
     return os.sched_getaffinity(0)
@@ -121,7 +124,10 @@ def _contains(line: Sequence[str], words: Sequence[str]) -> bool:
 
 
 def _is_same(word: str, wanted: str) -> bool:
-    """On macOS, paths that differ in case usually name one file, and `Path.resolve` keeps the case that the user typed."""
+    """Return whether two command-line arguments are equal, or are paths to one file that differ only in case.
+
+    That happens on macOS, where `Path.resolve` keeps the case that the user typed.
+    """
     try:
         return word == wanted or (word.casefold() == wanted.casefold() and os.path.samefile(word, wanted))
     except OSError:
@@ -129,7 +135,7 @@ def _is_same(word: str, wanted: str) -> bool:
 
 
 def command_line(pid: int) -> list[str]:
-    """The words of a process's command line; empty for one that is gone, a zombie, or not ours to read."""
+    """Return a process's command line, or an empty list if the process is gone, a zombie, or not readable."""
     return _ask(pid, psutil.Process.cmdline) or []
 
 
@@ -138,12 +144,15 @@ def parent_of(pid: int) -> int | None:
 
 
 def is_paused(pid: int) -> bool:
-    """True for a process stopped by SIGSTOP."""
+    """Return whether a process is stopped by SIGSTOP."""
     return _ask(pid, psutil.Process.status) == psutil.STATUS_STOPPED
 
 
 def _ask(pid: int, question: Callable[[psutil.Process], T]) -> T | None:
-    """None for a process that is gone, or not ours to read. On macOS psutil raises SystemError for some that are ending."""
+    """Return the result of a psutil query about a process, or None if the process is gone or not readable.
+
+    On macOS, psutil raises SystemError for some exiting processes.
+    """
     try:
         return question(psutil.Process(pid))
     except (psutil.Error, OSError, SystemError):
@@ -165,7 +174,7 @@ def send_signal(pid: int, number: signal.Signals) -> None:
 
 
 def wait_for_effect(pid: int, number: signal.Signals, timeout_s: float) -> bool:
-    """Wait until KILL and TERM have ended the process, STOP has stopped it. False if that takes longer than `timeout_s`."""
+    """Wait until a signal has ended, paused or resumed the process. Return False if that takes longer than `timeout_s`."""
     if number in (signal.SIGKILL, signal.SIGTERM):
         return wait_gone(pid, timeout_s)
     return _poll_until(lambda: is_paused(pid) == (number == signal.SIGSTOP), timeout_s, pause_s=0.001)
@@ -197,6 +206,6 @@ def _poll_until(is_done: Callable[[], bool], timeout_s: float, *, pause_s: float
 
 
 def _has_ended(pid: int) -> bool:
-    """A zombie holds its ports and locks until its other threads have ended, too."""
+    """Return whether a process has ended completely. A zombie holds its ports and locks until all its threads have ended."""
     status = _ask(pid, psutil.Process.status)
     return status is None or (status == psutil.STATUS_ZOMBIE and (_ask(pid, psutil.Process.num_threads) or 0) <= 1)

@@ -16,7 +16,7 @@ SETTINGS = {"client.id": "quorumlog-testing", "fetch.wait.max.ms": 5, "fetch.err
 
 @dataclass(frozen=True, slots=True)
 class Record:
-    """`timestamp_ms` is Unix time, and does not count in comparisons."""
+    """A record that a test has read from a topic. `timestamp_ms` is Unix time, and is ignored in comparisons."""
 
     partition: int
     offset: int

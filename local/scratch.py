@@ -14,7 +14,10 @@ SWEEP_TIMEOUT_S = 30.0
 
 
 class ScratchDirectory:
-    """Made at once, with a shell beside this process that waits to remove it. Its owner calls `remove` or `keep`."""
+    """A temporary directory that a shell process removes when this process ends.
+
+    The directory is created at once. Its owner calls `remove` or `keep`.
+    """
 
     def __init__(self, prefix: str) -> None:
         self.path = Path(tempfile.mkdtemp(prefix=prefix))
@@ -27,7 +30,7 @@ class ScratchDirectory:
         self._end(b"")
 
     def keep(self) -> None:
-        """Leave the directory to the user."""
+        """Keep the directory, so that it is not removed when this process ends."""
         self._end(b"keep\n")
 
     def _end(self, word: bytes) -> None:
@@ -36,7 +39,7 @@ class ScratchDirectory:
 
 
 def _start_sweeper(path: Path) -> subprocess.Popen[bytes]:
-    """In a session of its own: signals that end a whole group of processes spare it."""
+    """Start the shell that removes `path` later. It has its own session, so signals to our process group do not end it."""
     return subprocess.Popen(
         ["sh", "-c", SWEEP, "sweeper", str(path)],
         stdin=subprocess.PIPE,

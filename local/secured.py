@@ -1,7 +1,7 @@
-"""Lets the clients of a local cluster authenticate, over TLS.
+"""Sets up a local cluster whose clients authenticate with SCRAM over TLS.
 
-DIR/certs/               an authority, and a certificate for each node
-DIR/admin-password       of the user admin, who may do everything
+DIR/certs/               a CA, and the certificate that the nodes present to clients
+DIR/admin-password       the password of the user admin, which may do everything
 DIR/client.properties    for --command-config and for Kafka's own tools
 """
 
@@ -30,7 +30,7 @@ sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule require
 
 @dataclass(frozen=True, slots=True)
 class SecuredLocal:
-    """The files in one directory."""
+    """A local cluster with TLS and SCRAM: the certificates, password and client settings in its directory."""
 
     directory: Path
 
@@ -44,7 +44,7 @@ class SecuredLocal:
 
     @property
     def exists(self) -> bool:
-        """A cluster that was once secured stays so."""
+        """Whether the directory has a secured cluster. A cluster that was once secured stays so."""
         return self.password_file.exists()
 
     def up(
@@ -56,7 +56,7 @@ class SecuredLocal:
         settings: Mapping[str, str],
         timeout_s: float,
     ) -> None:
-        """As `LocalProcesses.up`."""
+        """Start the cluster like `LocalProcesses.up`, but with TLS and an admin user, and write client.properties."""
         self._prepare()
         processes.up(
             node_count=node_count,
@@ -68,7 +68,7 @@ class SecuredLocal:
         self._write_client_properties(processes.bootstrap_servers)
 
     def _prepare(self) -> None:
-        """Make what is missing. Raises LocalClusterError if the directory holds a cluster without users."""
+        """Create the missing certificates and password. Raises LocalClusterError if the directory has a cluster without users."""
         from quorumlog.local.certificates import listener_pair, make_certificates  # `local up --memory` lacks its library
 
         layout = read_layout(self.directory)

@@ -14,7 +14,7 @@ from .stream import Ledger
 
 @dataclass(slots=True)
 class Verdict:
-    """The number of records with each fault. All numbers but `read` must be 0."""
+    """The result of the demo's check: the number of records read, and of faulty records of each kind, which must be 0."""
 
     read: int = 0
     lost: int = 0
@@ -28,7 +28,7 @@ class Verdict:
 
 
 class Judge:
-    """Takes the records partition by partition in their order and compares them with the ledger."""
+    """A checker that compares the records read back with the ledger of sent orders. Pass each partition's records in order."""
 
     def __init__(self, ledger: Ledger) -> None:
         self.ledger = ledger
@@ -51,13 +51,13 @@ class Judge:
         self._is_seen[number] = True
 
     def finish(self) -> Verdict:
-        """The result when all records were read: each acknowledged record must be among them."""
+        """Count the acknowledged orders that were never read as lost, and return the result. Call it after the last record."""
         acknowledged = self.ledger.is_acknowledged
         self.verdict.lost = sum(1 for number, is_due in enumerate(acknowledged) if is_due and not self._is_seen[number])
         return self.verdict
 
     def _known_number(self, value: bytes) -> int | None:
-        """The order's number, or None if these are not the bytes that were sent under it."""
+        """Return the order number in a record's value, or None if the value differs from what was sent."""
         try:
             number = event_number(value)
         except ValueError:

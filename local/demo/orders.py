@@ -38,7 +38,7 @@ class OrdersError(InvalidInput):
 
 @dataclass(frozen=True, slots=True)
 class Order:
-    """One event: `number` is its place in the stream and makes it unlike all others."""
+    """One order of the demo. `number` is its position in the stream, and is unique."""
 
     number: int
     customer: str
@@ -51,14 +51,14 @@ class Order:
 
 
 def event_number(value: bytes) -> int:
-    """The number in a record's value. Raises ValueError for a value that is no order."""
+    """Return the order number in a record's value. Raises ValueError if the value is not an order."""
     if not value.startswith(EVENT_PREFIX):
         raise ValueError(f"not an order: {value[:40]!r}")
     return int(value[len(EVENT_PREFIX) : value.index(b",")])
 
 
 def made_up_orders(count: int, seed: int = 1) -> Iterator[Order]:
-    """Orders as a shop for gifts gets them: a few customers order much, most order little. The same seed gives the same ones."""
+    """Yield random orders of a gift shop, in which a few customers order often. The same seed gives the same orders."""
     rng = random.Random(seed)
     for number in range(count):
         # The square makes the first tenth of the customers place about a third of the orders.
@@ -71,7 +71,7 @@ def made_up_orders(count: int, seed: int = 1) -> Iterator[Order]:
 
 
 def orders_in(path: Path, count_max: int | None = None) -> Iterator[Order]:
-    """Every row of a CSV file, keyed by its CustomerID, which may be empty. Raises OrdersError."""
+    """Yield an order for each row of a CSV file, keyed by its CustomerID, which may be empty. Raises OrdersError."""
     try:
         with path.open("rb") as file:
             table = Table(Input(file, str(path)).lines(), str(path), key=KEY_COLUMN, pads=True)
@@ -84,7 +84,10 @@ def orders_in(path: Path, count_max: int | None = None) -> Iterator[Order]:
 
 
 def count_orders_in(path: Path, count_max: int | None = None) -> int:
-    """Reads them all, so that a bad row is found before a cluster starts. Raises OrdersError, also if there are none."""
+    """Count the orders in a CSV file.
+
+    Every row is parsed, so that a bad one is found before a cluster starts. Raises OrdersError, also if there are no orders.
+    """
     if not (count := sum(1 for _ in orders_in(path, count_max))):
         raise OrdersError(f"{path} has no rows below its header")
     return count

@@ -30,7 +30,7 @@ PRODUCER_SETTINGS = {
 
 
 class Ledger:
-    """What was sent and what was acknowledged, five bytes an order: its checksum, and whether it was acknowledged."""
+    """The list of sent orders: for each, its checksum and whether it was acknowledged (five bytes per order)."""
 
     def __init__(self) -> None:
         self.checksums = array("I")
@@ -47,7 +47,7 @@ class Ledger:
 
 @dataclass(slots=True)
 class Wait:
-    """One producer's time without an acknowledgment while it has something outstanding, in seconds."""
+    """A tracker of the longest time, in seconds, that a producer with outstanding records waited for an acknowledgment."""
 
     outstanding: int = 0
     since_s: float = 0.0
@@ -66,7 +66,7 @@ class Wait:
 
 @dataclass(slots=True)
 class FailOver:
-    """When the partitions of a lost leader took orders again: seconds from the loss to an acknowledgment of a later order."""
+    """A measurement of failover time: seconds from the loss of a leader until each partition acknowledges a newer order."""
 
     began_s: float
     first_order: int
@@ -80,13 +80,15 @@ class FailOver:
 
 
 class OrderStream:
-    """Several idempotent producers in one thread of their own. A customer belongs to one of them, so its orders keep their order.
+    """A background thread that sends orders with several idempotent producers.
+
+    Each customer is assigned to one producer, which preserves the sequence of the customer's orders.
 
     Its owner calls `start`, then `join` (wait for the last acknowledgment) or `abort`.
     """
 
     def __init__(self, bootstrap_servers: str, topic: str, orders: Iterator[Order], *, pace: float) -> None:
-        """`pace` is in orders per second; if the cluster is slower, so is the stream."""
+        """Prepare to send `pace` orders per second, or fewer if the cluster is slower."""
         self.ledger = Ledger()
         self.acknowledged = 0
         self.failed = 0
@@ -113,12 +115,12 @@ class OrderStream:
         self._thread.start()
 
     def watch_fail_over(self, partitions: Collection[int]) -> FailOver:
-        """From now on, note when each of the partitions acknowledges an order that is yet to be sent."""
+        """Start to measure how long each of these partitions takes to acknowledge an order that is sent from now on."""
         self._fail_over = FailOver(began_s=time.monotonic(), first_order=self.sent, pending=set(partitions))
         return self._fail_over
 
     def check(self) -> None:
-        """Raises what the thread died of, if it did."""
+        """Raise the exception that ended the sending thread, if there is one."""
         if self._crash is not None:
             raise self._crash
 
