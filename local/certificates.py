@@ -144,7 +144,8 @@ def organisation(certificate: x509.Certificate) -> str:
 
 def _load_pair(directory: Path, name: str) -> Pair | None:
     """Load a certificate and its key by their file name. Return None if neither file exists."""
-    certificate_path, key_path = directory / f"{name}.pem", directory / f"{name}.key"
+    certificate_path = directory / f"{name}.pem"
+    key_path = directory / f"{name}.key"
     if not certificate_path.exists() and not key_path.exists():
         return None
     try:
@@ -218,14 +219,15 @@ def _host_name(host: str) -> x509.GeneralName:
 
 
 def _store(directory: Path, name: str, certificate: x509.Certificate, key: ec.EllipticCurvePrivateKey) -> Pair:
-    encoding, no_password = serialization.Encoding.PEM, serialization.NoEncryption()
+    encoding = serialization.Encoding.PEM
+    no_password = serialization.NoEncryption()
     write_new(directory / f"{name}.key", key.private_bytes(encoding, serialization.PrivateFormat.PKCS8, no_password), 0o600)
     write_new(directory / f"{name}.pem", certificate.public_bytes(encoding), 0o644)
     return Pair(certificate, key, directory / f"{name}.pem", is_new=True)
 
 
-def _verify_signed(node: Pair, authority: Pair) -> None:
+def _verify_signed(pair: Pair, authority: Pair) -> None:
     try:
-        node.certificate.verify_directly_issued_by(authority.certificate)
+        pair.certificate.verify_directly_issued_by(authority.certificate)
     except Exception as error:
-        raise CertificateError(f"{node.path} was not signed by {authority.path}; remove it to have it made again") from error
+        raise CertificateError(f"{pair.path} was not signed by {authority.path}; remove it to have it made again") from error

@@ -219,7 +219,7 @@ class Controls(ABC):
     def group_members(self) -> list[GroupMember]:
         """Return the members of all consumer groups, each with `group`, `member_id` and `client_id`."""
         return eventually(
-            lambda: [one for node_id in self._available() for one in self._probe(node_id).group_members()], TIMEOUT_S
+            lambda: [member for node_id in self._available() for member in self._probe(node_id).group_members()], TIMEOUT_S
         )
 
     def wait_assigned(
@@ -232,8 +232,8 @@ class Controls(ABC):
 
         def attempt() -> None:
             poll()
-            if (found := self._probe(self.coordinator(group)).stable_members(group)) != members:
-                raise NotYet(f"group {group!r} has {counted(found, 'member')} with an assignment, and not {members}")
+            if (assigned_count := self._probe(self.coordinator(group)).stable_members(group)) != members:
+                raise NotYet(f"group {group!r} has {counted(assigned_count, 'member')} with an assignment, and not {members}")
 
         eventually(attempt, timeout_s)
 
@@ -254,7 +254,7 @@ class Controls(ABC):
     def leader(self, topic: str, partition: int = 0) -> int:
         """Return the id of the node that leads a partition. Waits until that node is available."""
         return self._holder_of(
-            f"the leader of {topic}-{partition}", lambda one: one.metadata().placement(topic, partition).leader
+            f"the leader of {topic}-{partition}", lambda probe: probe.metadata().placement(topic, partition).leader
         )
 
     def controller(self) -> int:
@@ -268,8 +268,12 @@ class Controls(ABC):
 
     def move(self, topic: str, partition: int = 0, *, to: int | Sequence[int]) -> None:
         """Make one node the leader of a partition, or several nodes its replicas, of which the first leads. Waits for that."""
-        present = self._at_any_node(NodeProbe.metadata).placement(topic, partition).replicas
-        replicas = (to, *(one for one in present if one != to))[: len(present)] if isinstance(to, int) else tuple(to)
+        current_replicas = self._at_any_node(NodeProbe.metadata).placement(topic, partition).replicas
+        replicas = (
+            (to, *(replica for replica in current_replicas if replica != to))[: len(current_replicas)]
+            if isinstance(to, int)
+            else tuple(to)
+        )
 
         def finish(probe: NodeProbe) -> None:
             if probe.metadata().placement(topic, partition).replicas != replicas:

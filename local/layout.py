@@ -265,7 +265,8 @@ class ReservedPorts:
             if lock is None:
                 continue
             if all(is_free(base_port + offset + index) for offset in (0, 100, 200) for index in range(node_count)):
-                self.base_port, self._lock = base_port, lock
+                self.base_port = base_port
+                self._lock = lock
                 return
             lock.close()
         raise LocalClusterError(f"no free block of {PORT_BLOCK} ports from {FREE_BLOCKS.start} to {FREE_BLOCKS.stop}")

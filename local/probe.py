@@ -73,10 +73,10 @@ class Metadata:
         if self.brokers != available:
             yield f"nodes {sorted(available)} run, and nodes {sorted(self.brokers)} are in service"
         for topic, partitions in self.topics.items():
-            for index, one in enumerate(partitions):
-                running = available.intersection(one.replicas)
-                if running and (one.leader not in running or one.in_sync != running):
-                    yield f"{topic}-{index} has the leader {one.leader}, and {sorted(one.in_sync)} of {sorted(running)} in sync"
+            for index, placement in enumerate(partitions):
+                running = available.intersection(placement.replicas)
+                if running and (placement.leader not in running or placement.in_sync != running):
+                    yield f"{topic}-{index} has the leader {placement.leader}, and {sorted(placement.in_sync)} of {sorted(running)} in sync"
 
 
 @dataclass(frozen=True, slots=True)
@@ -97,7 +97,9 @@ class _OneNode(Transport):
         return attempt()
 
     def version_of(self, api: ApiKey, *, node: Node = None) -> int | None:
-        return next((one.max_version for one in self.send(ApiKey.API_VERSIONS, SOFTWARE).api_keys if one.api_key == api), None)
+        return next(
+            (offered.max_version for offered in self.send(ApiKey.API_VERSIONS, SOFTWARE).api_keys if offered.api_key == api), None
+        )
 
     def send(
         self, api: ApiKey, body: Body, *, node: Node = None, versions: range = ALL_VERSIONS, timeout_s: float | None = None
@@ -114,13 +116,15 @@ class NodeProbe:
     def __init__(self, send: Callable[[Request], Struct]) -> None:
         """Create a probe on top of `send`, which returns the node's response or raises OSError."""
         self._transport = transport = _OneNode(send)
-        self.topics, self.configs, self.quotas = Topics(transport), Configs(transport), Quotas(transport)
+        self.topics = Topics(transport)
+        self.configs = Configs(transport)
+        self.quotas = Quotas(transport)
         self.queues = Queues(transport, self.topics, self.configs)
         self.moves = Moves(transport, self.topics, self.configs, Logs(transport, self.topics, self.configs))
 
     def metadata(self) -> Metadata:
-        found = self.topics.metadata()
-        return Metadata(frozenset(found.brokers), {name: _placements(topic) for name, topic in found.topics.items()})
+        metadata = self.topics.metadata()
+        return Metadata(frozenset(metadata.brokers), {name: _placements(topic) for name, topic in metadata.topics.items()})
 
     def controller(self) -> int:
         return int(_checked(self._request(ApiKey.DESCRIBE_QUORUM, **QUORUM).topics[0].partitions[0]).leader_id)
@@ -159,18 +163,21 @@ class NodeProbe:
                 (group,) = self._request(api, group_ids=[listed.group_id]).groups
             else:
                 (group,) = self._request(ApiKey.DESCRIBE_GROUPS, groups=[listed.group_id]).groups
-            for one in _checked(group, ErrorCode.group_id_not_found).members:
-                yield GroupMember(listed.group_id, one.member_id, one.client_id)
+            for member in _checked(group, ErrorCode.group_id_not_found).members:
+                yield GroupMember(listed.group_id, member.member_id, member.client_id)
 
     def stable_members(self, group: str) -> int:
         """Return the number of members of a stable group, or 0 during a rebalance. This node must be the coordinator."""
-        if not any(one.group_id == group and one.group_state == "Stable" for one in self._request(ApiKey.LIST_GROUPS).groups):
+        if not any(
+            listed.group_id == group and listed.group_state == "Stable" for listed in self._request(ApiKey.LIST_GROUPS).groups
+        ):
             return 0
         return sum(member.group == group for member in self.group_members())
 
     def expel(self, member: GroupMember) -> None:
         """Remove a member from its consumer group or share group. A member that has left already is ignored."""
-        gone, members = ErrorCode.unknown_member_id, [{"member_id": member.member_id}]
+        gone = ErrorCode.unknown_member_id
+        members = [{"member_id": member.member_id}]
         for result in self._request(ApiKey.LEAVE_GROUP, gone, group_id=member.group, members=members).members:
             if _checked(result, gone).error_code:  # it may be a member of a share group
                 leave = {"group_id": member.group, "member_id": member.member_id, "member_epoch": -1}
@@ -180,7 +187,10 @@ class NodeProbe:
 
     def transactions(self, *states: str) -> list[str]:
         """Return the transactional ids that this node coordinates and that are in one of these states."""
-        return [one.transactional_id for one in self._request(ApiKey.LIST_TRANSACTIONS, state_filters=states).transaction_states]
+        return [
+            transaction.transactional_id
+            for transaction in self._request(ApiKey.LIST_TRANSACTIONS, state_filters=states).transaction_states
+        ]
 
     def fence(self, transactional_id: str) -> None:
         """Begin to abort the open transaction, as a successor of its producer does."""
@@ -214,7 +224,7 @@ def _translated(attempt: Callable[[], T]) -> T:
         return attempt()
     except AdminError as error:
         causes = error.errors.values() if isinstance(error, PartialFailure) else [error]
-        raise (NotYet if all(one.is_retriable for one in causes) else LocalClusterError)(str(error)) from error
+        raise (NotYet if all(cause.is_retriable for cause in causes) else LocalClusterError)(str(error)) from error
 
 
 def send_over_tcp(address: str, request: Request) -> Struct:
@@ -227,7 +237,10 @@ def send_over_tcp(address: str, request: Request) -> Struct:
 
 
 def _placements(topic: Topic) -> list[Placement]:
-    return [Placement(-1 if one.leader is None else one.leader, one.replicas, frozenset(one.in_sync)) for one in topic.partitions]
+    return [
+        Placement(-1 if partition.leader is None else partition.leader, partition.replicas, frozenset(partition.in_sync))
+        for partition in topic.partitions
+    ]
 
 
 def _checked(result: Struct, *harmless: ErrorCode) -> Struct:

@@ -28,10 +28,10 @@ class Record:
 
 def read_records(servers: str, topic: str, offsets: Sequence[range], *, timeout_s: float) -> list[Record]:
     """Read the committed records at these offsets of each partition. Raises LocalClusterError if none arrives in time."""
-    wanted = {TopicPartition(topic, number): Span(one.start, one.stop) for number, one in enumerate(offsets)}
+    spans = {TopicPartition(topic, partition): Span(span.start, span.stop) for partition, span in enumerate(offsets)}
     with Reader({"bootstrap.servers": servers}, SETTINGS, tolerates=lambda _error: True) as reader:  # a test may inject errors
         try:
-            records = [_record(message) for message in reader.read(wanted, timeout_s)]
+            records = [_record(message) for message in reader.read(spans, timeout_s)]
         except Unavailable as error:
             raise LocalClusterError(f"{topic} could not be read to its end: {error}") from error
     return sorted(records, key=lambda record: (record.partition, record.offset))
