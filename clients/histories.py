@@ -47,10 +47,10 @@ def impatient_admin(servers: Servers | Mapping[str, Any]) -> Admin:
 def outcomes_of(admin: Admin, topic: str, positions: Mapping[int, StoredPosition]) -> Outcomes:
     """Check stored positions against the cluster, and return for each partition where to continue, or the error."""
     try:
-        found, errors = partly(lambda: resume(admin, topic, positions))
+        resumed, errors = partly(lambda: resume(admin, topic, positions))
     except AdminError as error:
         return dict.fromkeys(positions, error)
-    return {**found, **errors}
+    return {**resumed, **errors}
 
 
 class Histories:
@@ -85,7 +85,8 @@ class Histories:
         """Return the admin client, or None if only librdkafka can reach the cluster. Raises Unavailable while neither can."""
         if not self._is_decided and self._connect() is not None:
             self._described_id(topic)
-            if (error := self._connect()) is not None:
+            error = self._connect()
+            if error is not None:
                 log.warning("only librdkafka checks the stored positions, so they will not continue on a mirror: %s", error)
         self._is_decided = True
         return self._admin
@@ -109,16 +110,22 @@ class Histories:
         with _as_unavailable():
             self._client.poll(0)  # it renews a token
             request = self._client.describe_topics(TopicCollection([topic]), request_timeout=TIMEOUT_S)
-            found = request[topic].result(2 * TIMEOUT_S).topic_id
-        return f"{found.get_most_significant_bits() % 2**64:016x}{found.get_least_significant_bits() % 2**64:016x}"
+            uuid = request[topic].result(2 * TIMEOUT_S).topic_id
+        return f"{uuid.get_most_significant_bits() % 2**64:016x}{uuid.get_least_significant_bits() % 2**64:016x}"
 
     def _probe(self, topic: str, positions: Mapping[int, StoredPosition]) -> Outcomes:
         """Check stored positions through librdkafka alone, by their topic id and leader epoch."""
         topic_id = self._described_id(topic)
-        own = {number: one._replace(topic_id=topic_id) for number, one in positions.items() if one.topic_id in ("", topic_id)}
+        same_topic = {
+            number: position._replace(topic_id=topic_id)
+            for number, position in positions.items()
+            if position.topic_id in ("", topic_id)
+        }
         with _as_unavailable(), contextlib.closing(clients.consumer(self._settings, {}, PROBING)) as consumer:
-            validated = _validate(consumer, topic, {number: one for number, one in own.items() if one.epoch != NO_EPOCH})
-        return {**dict.fromkeys(positions, OtherTopic(topic)), **own, **validated}
+            validated = _validate(
+                consumer, topic, {number: position for number, position in same_topic.items() if position.epoch != NO_EPOCH}
+            )
+        return {**dict.fromkeys(positions, OtherTopic(topic)), **same_topic, **validated}
 
 
 def _validate(consumer: confluent_kafka.Consumer, topic: str, positions: Mapping[int, StoredPosition]) -> Outcomes:
@@ -127,25 +134,28 @@ def _validate(consumer: confluent_kafka.Consumer, topic: str, positions: Mapping
     librdkafka validates the epoch of a seek, which is possible only after the first response for the partition.
     """
     consumer.assign([confluent_kafka.TopicPartition(topic, number, OFFSET_END) for number in positions])
-    found: Outcomes = {}
-    sought, deadline = set[int](), time.monotonic() + TIMEOUT_S
-    while len(found) < len(positions) and time.monotonic() < deadline:
-        if (message := consumer.poll(0.1)) is None or (number := message.partition() or 0) in found:
+    outcomes: Outcomes = {}
+    sought = set[int]()
+    deadline = time.monotonic() + TIMEOUT_S
+    while len(outcomes) < len(positions) and time.monotonic() < deadline:
+        message = consumer.poll(0.1)
+        if message is None or (number := message.partition() or 0) in outcomes:
             continue
-        if (error := message.error()) and error.code() not in (*OUT_OF_RANGE, KafkaError._PARTITION_EOF):
+        error = message.error()
+        if error and error.code() not in (*OUT_OF_RANGE, KafkaError._PARTITION_EOF):
             continue
         position = positions[number]
-        place = confluent_kafka.TopicPartition(topic, number, position.epoch_offset, leader_epoch=position.epoch)
+        target = confluent_kafka.TopicPartition(topic, number, position.epoch_offset, leader_epoch=position.epoch)
         if number not in sought:
             sought.add(number)
-            consumer.seek(place)
+            consumer.seek(target)
             continue
-        start, _ = consumer.get_watermark_offsets(place, TIMEOUT_S)
-        is_lost = error and error.code() in OUT_OF_RANGE and start <= place.offset
-        rewound = position._replace(offset=min(position.offset, max(place.offset, start)))
-        found[number] = lost(TopicPartition(topic, number), position) if is_lost else rewound
-        consumer.pause([place])
-    return {number: found.get(number) or Unavailable(f"{topic}-{number} does not respond") for number in positions}
+        start, _ = consumer.get_watermark_offsets(target, TIMEOUT_S)
+        is_lost = error and error.code() in OUT_OF_RANGE and start <= target.offset
+        rewound = position._replace(offset=min(position.offset, max(target.offset, start)))
+        outcomes[number] = lost(TopicPartition(topic, number), position) if is_lost else rewound
+        consumer.pause([target])
+    return {number: outcomes.get(number) or Unavailable(f"{topic}-{number} does not respond") for number in positions}
 
 
 @contextlib.contextmanager

@@ -51,8 +51,8 @@ log = logging.getLogger(__name__)
 
 def settings_of(settings: Mapping[str, Any], group: str) -> dict[str, Any]:
     """Return the aiokafka settings with those that this consumer needs. Raises OnceError if the user's conflict with them."""
-    ours = {"group_id": group, "enable_auto_commit": False, "auto_offset_reset": "none"}
-    return {"isolation_level": "read_committed", **with_fixed(settings, ours)}
+    required = {"group_id": group, "enable_auto_commit": False, "auto_offset_reset": "none"}
+    return {"isolation_level": "read_committed", **with_fixed(settings, required)}
 
 
 def behind(claim: Claim, records: Sequence[ConsumerRecord]) -> StoredPosition:
@@ -88,7 +88,8 @@ class AsyncConsumer(BaseConsumer, ConsumerRebalanceListener):  # type: ignore[mi
         The other arguments are those of `Consumer`.
         """
         super().__init__(group, start, by_event_id, remember, records_max, retry_s)
-        self._topics, self._begin = topics, database.begin
+        self._topics = topics
+        self._begin = database.begin
         self._settings = settings_of(settings, group)
         self._reported: dict[TopicPartition, int] = {}
         self._reporting = Interval(REPORT_EVERY_S)
@@ -146,13 +147,13 @@ class AsyncConsumer(BaseConsumer, ConsumerRebalanceListener):  # type: ignore[mi
         await self._notice_moves()
         await self._claim_again()
         try:
-            found = await self._consumer.getmany(timeout_ms=int(timeout_s * 1000), max_records=self._records_max)
+            fetched = await self._consumer.getmany(timeout_ms=int(timeout_s * 1000), max_records=self._records_max)
         except OffsetOutOfRangeError as error:
             [partition, *_] = error.args[0]
             self._set_aside((*partition,))
             raise GapError(*partition) from error
         # A rebalance can happen while a transaction is awaited. The claims are those of the time at which the records were read.
-        waiting = {(*one,): (self._ownership.claim_of((*one,)), records) for one, records in found.items()}
+        waiting = {(*tp,): (self._ownership.claim_of((*tp,)), records) for tp, records in fetched.items()}
         count = 0
         try:
             self._raise_failure()
@@ -178,8 +179,8 @@ class AsyncConsumer(BaseConsumer, ConsumerRebalanceListener):  # type: ignore[mi
                 await target.run_sync(tables.advance, self._group, claim, next_offset)
                 if self._has_histories:
                     await target.run_sync(history_table.store, self._group, claim.at(position), next_offset)
-                if new := [record for record in records if await self._is_new(target, record)]:
-                    await handle(target, new)
+                if new_records := [record for record in records if await self._is_new(target, record)]:
+                    await handle(target, new_records)
                     await target.run_sync(tables.check_advanced, self._group, claim.partition, next_offset)
         except Exception as error:
             if not isinstance(error, Fenced) or self._ownership.claim_of(claim.partition) == claim:
@@ -213,7 +214,8 @@ class AsyncConsumer(BaseConsumer, ConsumerRebalanceListener):  # type: ignore[mi
 
     async def _claim_all(self, partitions: Iterable[Partition]) -> Errors:
         """Claim partitions in the database, and continue with those whose positions the cluster confirms."""
-        stored, errors = {}, Errors()
+        stored = {}
+        errors = Errors()
         for partition in partitions:
             with noting(errors, partition):
                 stored[partition] = await self._claim(partition)
@@ -260,10 +262,11 @@ class AsyncConsumer(BaseConsumer, ConsumerRebalanceListener):  # type: ignore[mi
         This is done once for the whole topic: a partition that is added later has only newer records.
         """
         with self._requesting_ends(topic):
-            if not (numbers := self._consumer.partitions_for_topic(topic)):
+            numbers = self._consumer.partitions_for_topic(topic)
+            if not numbers:
                 raise KafkaError(f"the partitions of topic {topic} are not known yet")
             ends = await self._consumer.end_offsets([TopicPartition(topic, number) for number in numbers])
-        await self._in_transaction(tables.begin_topic, self._group, topic, {one.partition: end for one, end in ends.items()})
+        await self._in_transaction(tables.begin_topic, self._group, topic, {tp.partition: end for tp, end in ends.items()})
 
     async def _in_transaction(self, function: Callable[..., Result], *arguments: Any) -> Result:
         async with self._begin() as target:
@@ -275,22 +278,23 @@ class AsyncConsumer(BaseConsumer, ConsumerRebalanceListener):  # type: ignore[mi
 
         A partition stays paused until it is claimed.
         """
-        for one in assigned:
-            self._consumer.seek(one, 0)
-            self._consumer.pause(one)
-        for partition, error in (await self._claim_all((*one,) for one in assigned)).items():  # aiokafka would only log them
+        for tp in assigned:
+            self._consumer.seek(tp, 0)
+            self._consumer.pause(tp)
+        for partition, error in (await self._claim_all((*tp,) for tp in assigned)).items():  # aiokafka would only log them
             self._on_unclaimed(partition, error)
 
     async def on_partitions_revoked(self, revoked: Collection[TopicPartition]) -> None:
         """Forget the claims of revoked partitions. aiokafka calls this."""
-        for one in revoked:
-            self._ownership.on_revoked((*one,))
-            self._reported.pop(one, None)
+        for tp in revoked:
+            self._ownership.on_revoked((*tp,))
+            self._reported.pop(tp, None)
 
     async def _report(self, *, is_last: bool = False) -> None:
         """Periodically commit the offsets to the Kafka group, so that tools can show its lag. The consumer never reads them."""
         if self._reported and (is_last or self._reporting.has_passed()):
-            offsets, self._reported = self._reported, {}
+            offsets = self._reported
+            self._reported = {}
             with contextlib.suppress(KafkaError):
                 await self._consumer.commit(offsets)
 

@@ -34,7 +34,8 @@ class Interval:
     """A timer for periodic work, which is due at once and then after each interval."""
 
     def __init__(self, seconds: float) -> None:
-        self._seconds, self._due_at = seconds, 0.0
+        self._seconds = seconds
+        self._due_at = 0.0
 
     def has_passed(self) -> bool:
         """Return whether the work is due, and if so start the next interval."""
@@ -70,16 +71,17 @@ def confirmed(
     by_topic: dict[str, dict[int, Claim]] = {}
     for claim in claims:
         by_topic.setdefault(claim.partition[0], {})[claim.partition[1]] = claim
-    found, errors = {}, Errors()
-    for topic, some in by_topic.items():
-        for number, outcome in resume(topic, {number: claim.position for number, claim in some.items()}).items():
+    confirmed_claims = {}
+    errors = Errors()
+    for topic, topic_claims in by_topic.items():
+        for number, outcome in resume(topic, {number: claim.position for number, claim in topic_claims.items()}).items():
             if isinstance(outcome, StoredPosition):
-                found[topic, number] = some[number].at(outcome)
+                confirmed_claims[topic, number] = topic_claims[number].at(outcome)
             elif isinstance(outcome, Diverged):
                 errors[topic, number] = GapError(topic, number, str(outcome), outcome.offset)
             else:
                 errors[topic, number] = (OnceError if outcome.is_not_permitted else Unconfirmed)(str(outcome))
-    return found, errors
+    return confirmed_claims, errors
 
 
 class BaseConsumer(ABC):
@@ -95,10 +97,15 @@ class BaseConsumer(ABC):
             raise OnceError(f"start is {start!r}; allowed are 'earliest' and 'latest'")
         if not 1 <= records_max <= 1_000_000:
             raise OnceError(f"records_max is {records_max}; allowed are 1 to 1000000")
-        self._group, self._start, self._records_max, self._retry_s = group, start, records_max, retry_s
-        self._by_event_id, self._remember = by_event_id, remember
+        self._group = group
+        self._start = start
+        self._records_max = records_max
+        self._retry_s = retry_s
+        self._by_event_id = by_event_id
+        self._remember = remember
         self._ownership = Ownership()
-        self._forgetting, self._moves = Interval(FORGET_EVERY_S), Interval(MOVES_EVERY_S)
+        self._forgetting = Interval(FORGET_EVERY_S)
+        self._moves = Interval(MOVES_EVERY_S)
         self._failure: Exception | None = None  # from a callback, which must not raise
         self._ends_due_at: dict[str, float] = {}  # by topic, after a failure
 
@@ -140,5 +147,6 @@ class BaseConsumer(ABC):
     def _raise_failure(self) -> None:
         """Raise and clear the error that was saved for the next step, if there is one."""
         if self._failure:
-            failure, self._failure = self._failure, None
+            failure = self._failure
+            self._failure = None
             raise failure

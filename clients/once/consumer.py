@@ -59,14 +59,14 @@ def settings_of(settings: Mapping[str, Any], group: str) -> dict[str, Any]:
 
     Offsets are also committed to the group, so that tools can show its lag. The consumer never reads them.
     """
-    ours = {
+    required = {
         "group.id": group,
         "enable.auto.offset.store": False,
         "enable.auto.commit": True,
         "auto.offset.reset": "error",  # otherwise the consumer would silently skip what retention has deleted
         "enable.partition.eof": True,  # behind the last record can be markers and aborted records, which have offsets, too
     }
-    return with_fixed(settings, ours)
+    return with_fixed(settings, required)
 
 
 def is_cooperative(settings: Mapping[str, Any]) -> bool:
@@ -75,7 +75,8 @@ def is_cooperative(settings: Mapping[str, Any]) -> bool:
 
 
 def partition_of(message: Message) -> Partition:
-    topic, number = message.topic(), message.partition()
+    topic = message.topic()
+    number = message.partition()
     assert topic is not None and number is not None, message
     return topic, number
 
@@ -145,7 +146,8 @@ class Consumer(BaseConsumer):
         merged = settings_of(settings, group)
         self._is_cooperative = is_cooperative(merged)
         self._consumer = confluent_kafka.Consumer(merged)
-        self._histories, self._topic_checks = Histories(merged), Interval(TOPICS_EVERY_S)
+        self._histories = Histories(merged)
+        self._topic_checks = Interval(TOPICS_EVERY_S)
         self._store.prepare()
         self._is_open = True
         self._consumer.subscribe(list(topics), on_assign=self._on_assign, on_revoke=self._on_revoke, on_lost=self._on_revoke)
@@ -234,9 +236,11 @@ class Consumer(BaseConsumer):
         event_ids = [event_id_of(headers_of(record)) for record in records] if self._by_event_id else []
         try:
             with self._store.advance(self._group, claim, next_offset, event_ids) as (target, is_new):
-                new = [record for record, one in zip(records, is_new, strict=True) if one] if event_ids else records
-                if new:
-                    handle(target, new)
+                new_records = (
+                    [record for record, is_unseen in zip(records, is_new, strict=True) if is_unseen] if event_ids else records
+                )
+                if new_records:
+                    handle(target, new_records)
         except Exception as error:
             self._on_error(partition, error)
             return 0
@@ -270,7 +274,8 @@ class Consumer(BaseConsumer):
 
         librdkafka detects a truncation, but identifies a topic only by its name.
         """
-        claims, ids = self._ownership.claims(), {}
+        claims = self._ownership.claims()
+        ids = {}
         for topic in sorted({claim.partition[0] for claim in claims}):
             with contextlib.suppress(AdminError):
                 ids[topic] = self._histories.topic_id(topic)
@@ -289,7 +294,8 @@ class Consumer(BaseConsumer):
 
     def _claim_all(self, partitions: Iterable[Partition]) -> tuple[dict[Partition, Claim], Errors]:
         """Claim partitions in the database, and let the cluster confirm their positions."""
-        stored, errors = {}, Errors()
+        stored = {}
+        errors = Errors()
         for partition in partitions:
             with noting(errors, partition):
                 stored[partition] = self._claim(partition)
@@ -300,17 +306,17 @@ class Consumer(BaseConsumer):
                     self._store.settle(self._group, claim)
         return {partition: claim for partition, claim in claims.items() if partition not in errors}, errors | unconfirmed
 
-    def _continue_at(self, place: TopicPartition) -> None:
+    def _continue_at(self, position: TopicPartition) -> None:
         """Seek to an offset and resume reading the partition. Raises KafkaException if the partition is not assigned."""
         try:
-            self._consumer.seek(place)
+            self._consumer.seek(position)
         except KafkaException:  # librdkafka has stopped to read it, because the former offset was not in the log
             if self._is_cooperative:
-                self._consumer.incremental_unassign([place])
-                self._consumer.incremental_assign([place])
+                self._consumer.incremental_unassign([position])
+                self._consumer.incremental_assign([position])
             else:
-                self._consumer.assign([self._place_of(one, place) for one in self._consumer.assignment()])
-        self._consumer.resume([place])
+                self._consumer.assign([self._place_of(assigned, position) for assigned in self._consumer.assignment()])
+        self._consumer.resume([position])
 
     def _place_of(self, assigned: TopicPartition, changed: TopicPartition) -> TopicPartition:
         """Return the position of an assigned partition for a new assignment, in which only `changed` moves.
@@ -344,27 +350,27 @@ class Consumer(BaseConsumer):
             raise KafkaException(described.error)
         latest = [TopicPartition(topic, number, OFFSET_END) for number in described.partitions]
         ends = self._consumer.offsets_for_times(latest, timeout=REQUEST_TIMEOUT_S)
-        if failed := [one for one in ends if one.error or one.offset < 0]:
+        if failed := [tp for tp in ends if tp.error or tp.offset < 0]:
             raise KafkaException(failed[0].error or KafkaError(KafkaError.LEADER_NOT_AVAILABLE))
-        return {one.partition: one.offset for one in ends}
+        return {tp.partition: tp.offset for tp in ends}
 
     def _on_assign(self, consumer: confluent_kafka.Consumer, assigned: Sequence[TopicPartition]) -> None:
         """Claim newly assigned partitions, and assign them at their stored offsets instead of those of the Kafka group."""
         self._rebalances += 1
-        partitions = [(one.topic, one.partition) for one in assigned]
+        partitions = [(tp.topic, tp.partition) for tp in assigned]
         claims, errors = self._claim_all(partitions)
         for claim in claims.values():
             self._ownership.on_claimed(claim)
         for partition, error in errors.items():  # an exception must not leave a callback
             self._on_unclaimed(partition, error)
-        places = [place_of(partition, claims.get(partition)) for partition in partitions]
+        positions = [place_of(partition, claims.get(partition)) for partition in partitions]
         if self._is_cooperative:
-            consumer.incremental_assign(places)
+            consumer.incremental_assign(positions)
         else:
-            consumer.assign(places)
+            consumer.assign(positions)
 
     def _on_revoke(self, consumer: confluent_kafka.Consumer, revoked: Sequence[TopicPartition]) -> None:
         self._rebalances += 1
         consumer.resume(list(revoked))  # librdkafka would keep a pause for the next assignment
-        for one in revoked:
-            self._ownership.on_revoked((one.topic, one.partition))
+        for tp in revoked:
+            self._ownership.on_revoked((tp.topic, tp.partition))

@@ -31,7 +31,9 @@ class GapError(OnceError):
     """
 
     def __init__(self, topic: str, partition: int, cause: str = GONE, offset: int | None = None) -> None:
-        self.topic, self.partition, self.offset = topic, partition, offset
+        self.topic = topic
+        self.partition = partition
+        self.offset = offset
         super().__init__(
             f"the stored offset of {topic}-{partition} is not in the log: {cause}; "
             f"`once.move_to` lets the consumer continue at {'another offset' if offset is None else f'offset {offset}'}"
@@ -52,7 +54,7 @@ def is_passing(error: BaseException) -> bool:
     cause = getattr(error, "orig", None) or error  # SQLAlchemy wraps the errors of drivers
     if name := getattr(cause, "sqlite_errorname", None):  # SQLite's OperationalError is also that of a missing table
         return str(name).startswith(("SQLITE_BUSY", "SQLITE_LOCKED"))
-    return bool(PASSING & {one.__name__ for kind in (type(error), type(cause)) for one in kind.__mro__})
+    return bool(PASSING & {base.__name__ for kind in (type(error), type(cause)) for base in kind.__mro__})
 
 
 @contextlib.contextmanager

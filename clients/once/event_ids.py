@@ -33,10 +33,10 @@ def forget(target: Any, consumer: str, older_than: timedelta) -> int:
 
 def event_id_of(headers: Any) -> EventId:
     """Return the last `event-id` header of a record, or None. If the record has a scope, the result is SCOPE:ID."""
-    last = dict(list(headers or ()))
-    event_id: EventId = last.get(HEADER)
-    if event_id and (scope := last.get(SCOPE_HEADER)):
-        return b":".join(one.encode() if isinstance(one, str) else one for one in (scope, event_id))
+    last_values = dict(list(headers or ()))
+    event_id: EventId = last_values.get(HEADER)
+    if event_id and (scope := last_values.get(SCOPE_HEADER)):
+        return b":".join(part.encode() if isinstance(part, str) else part for part in (scope, event_id))
     return event_id
 
 

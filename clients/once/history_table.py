@@ -30,11 +30,11 @@ def take_over(target: Any, consumer: str, claim: Claim) -> Claim:
     Call it in the transaction of the claim.
     """
     row = row_of(consumer, claim.partition)
-    found = execute(target, f"SELECT owner_epoch, history FROM quorumlog_histories {ROW}", row).fetchone()
-    if found is not None and found[0] == claim.epoch - 1:
-        claim = claim.with_history(found[1])
+    stored = execute(target, f"SELECT owner_epoch, history FROM quorumlog_histories {ROW}", row).fetchone()
+    if stored is not None and stored[0] == claim.epoch - 1:
+        claim = claim.with_history(stored[1])
     values = {**row, "owner_epoch": claim.epoch, "history": claim.history()}
-    if found is None:
+    if stored is None:
         insert_new(target, "quorumlog_histories", values)
     else:
         execute(target, f"UPDATE quorumlog_histories SET owner_epoch = :owner_epoch, history = :history {ROW}", values)

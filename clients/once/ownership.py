@@ -102,8 +102,8 @@ class Ownership:
                 self._waiting[partition] = now
 
     def on_revoked(self, partition: Partition) -> None:
-        for of_partition in (self._claims, self._waiting, self._failures, self._failed_since):
-            of_partition.pop(partition, None)
+        for by_partition in (self._claims, self._waiting, self._failures, self._failed_since):
+            by_partition.pop(partition, None)
 
     def due(self, now: float) -> Iterator[Partition]:
         """Yield the partitions whose pause is over, and which should be claimed again."""

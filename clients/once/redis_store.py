@@ -25,7 +25,8 @@ class RedisStore:
 
     def __init__(self, client: Any, remember: timedelta) -> None:
         """Use `client`, a `redis.Redis`, and keep event ids for the duration `remember`."""
-        self._client, self._remember = client, remember
+        self._client = client
+        self._remember = remember
 
     def prepare(self) -> None:
         self._client.ping()
@@ -61,12 +62,12 @@ class RedisStore:
         Raises Fenced if the partition has another owner. WATCH makes the execution fail if a watched key has changed meanwhile.
         """
         key = key_of(consumer, claim.partition)
-        events = [None if one is None else f"quorumlog:events:{consumer}:{stored_id(one)}" for one in event_ids]
+        events = [None if event_id is None else f"quorumlog:events:{consumer}:{stored_id(event_id)}" for event_id in event_ids]
         with self._client.pipeline(transaction=True) as pipeline:
-            pipeline.watch(key, *(one for one in events if one is not None))
+            pipeline.watch(key, *(event_key for event_key in events if event_key is not None))
             if int(pipeline.hget(key, "epoch") or 0) != claim.epoch:
                 raise Fenced(consumer, claim.partition)
-            seen: set[str | None] = {one for one in events if one is not None and pipeline.exists(one)}
+            seen: set[str | None] = {event_key for event_key in events if event_key is not None and pipeline.exists(event_key)}
             is_new = []
             for event in events:
                 is_new.append(event is None or event not in seen)

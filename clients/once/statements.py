@@ -21,9 +21,11 @@ def execute(target: Any, statement: str, values: Mapping[str, object] | None = N
         from sqlalchemy import text
 
         return target.execute(text(statement), values or {})
-    mark = "?" if _has_qmarks(target) else "%s"
+    placeholder = "?" if _has_qmarks(target) else "%s"
     cursor = target.cursor()
-    cursor.execute(PLACEHOLDER.sub(mark, statement), tuple((values or {})[name] for name in PLACEHOLDER.findall(statement)))
+    cursor.execute(
+        PLACEHOLDER.sub(placeholder, statement), tuple((values or {})[name] for name in PLACEHOLDER.findall(statement))
+    )
     return cursor
 
 
@@ -40,7 +42,7 @@ def insert_new(target: Any, table: str, values: Mapping[str, object]) -> bool:
 def kind_of(target: Any) -> str:
     """Return the SQL dialect of a connection or session: postgresql, mysql (also for MariaDB) or sqlite."""
     if hasattr(target, "cursor"):
-        roots = {_root_of(one) for one in type(target).__mro__}
+        roots = {_root_of(base) for base in type(target).__mro__}
         return "sqlite" if "sqlite3" in roots else "mysql" if roots & MYSQL_DRIVERS else "postgresql"
     bind = target.get_bind() if hasattr(target, "get_bind") else target
     return {"mariadb": "mysql"}.get(bind.dialect.name, str(bind.dialect.name))
@@ -51,7 +53,9 @@ def commits_by_itself(target: Any) -> bool:
     connection = driver = target
     if not hasattr(target, "cursor"):
         pooled = (target.connection() if hasattr(target, "get_bind") else target).connection
-        connection, driver = pooled.dbapi_connection, pooled.driver_connection  # they differ for asynchronous drivers
+        # they differ for asynchronous drivers
+        connection = pooled.dbapi_connection
+        driver = pooled.driver_connection
     if kind_of(target) == "sqlite":
         return not driver.in_transaction
     if hasattr(driver, "get_autocommit"):
@@ -61,7 +65,7 @@ def commits_by_itself(target: Any) -> bool:
 
 def _has_qmarks(connection: Any) -> bool:
     """Return whether the connection's driver uses `?` as its placeholder."""
-    modules = [sys.modules.get(_root_of(one)) for one in type(connection).__mro__]
+    modules = [sys.modules.get(_root_of(base)) for base in type(connection).__mro__]
     return "qmark" in [getattr(module, "paramstyle", None) for module in modules]
 
 

@@ -60,7 +60,8 @@ class SqlStore:
     def __init__(
         self, begin: Callable[[], contextlib.AbstractContextManager[Any]], close: Callable[[], None] = lambda: None
     ) -> None:
-        self._begin, self.close = begin, close
+        self._begin = begin
+        self.close = close
         self._has_histories = True
 
     def prepare(self) -> None:
@@ -110,7 +111,7 @@ class SqlStore:
             tables.advance(target, consumer, claim, next_offset)  # first: a former owner finds out before it does anything
             if self._has_histories:
                 history_table.store(target, consumer, claim, next_offset)
-            yield Transaction(target, [one is None or is_first(target, consumer, one) for one in event_ids])
+            yield Transaction(target, [event_id is None or is_first(target, consumer, event_id) for event_id in event_ids])
             tables.check_advanced(target, consumer, claim.partition, next_offset)
 
     def offsets(self, consumer: str) -> dict[Partition, int]:
@@ -141,7 +142,8 @@ class DbApi:
             raise
 
     def close(self) -> None:
-        connection, self._connection = self._connection, None
+        connection = self._connection
+        self._connection = None
         if connection is not None:
             with contextlib.suppress(Exception):  # it may be broken
                 connection.rollback()

@@ -153,8 +153,8 @@ def check_advanced(target: Any, consumer: str, partition: Partition, next_offset
     COMMIT would otherwise succeed without storing the effects. On PostgreSQL, this happens when the handler catches a database
     error. The query then fails.
     """
-    found = execute(target, f"SELECT next_offset FROM quorumlog_offsets {ROW}", row_of(consumer, partition)).fetchone()
-    if found is None or found[0] != next_offset:
+    row = execute(target, f"SELECT next_offset FROM quorumlog_offsets {ROW}", row_of(consumer, partition)).fetchone()
+    if row is None or row[0] != next_offset:
         raise OnceError(f"{partition[0]}-{partition[1]}: the function has rolled back its transaction, or changed its offset")
 
 

@@ -50,8 +50,10 @@ class MemoryEntries:
     def __init__(self, bytes_max: int) -> None:
         self.positions: dict[int, int] = {}
         self.epochs: dict[int, tuple[int, int]] = {}
-        self.complete_ms, self.topic_id = 0, ""
-        self._bytes_max, self._bytes = bytes_max, 0
+        self.complete_ms = 0
+        self.topic_id = ""
+        self._bytes_max = bytes_max
+        self._bytes = 0
         self._values: dict[str, bytes] = {}
 
     def get(self, key: str) -> bytes | None:
@@ -98,7 +100,9 @@ class DiskEntries:
     """
 
     def __init__(self, file: "File", topic: str, number: int, about: dict[str, Any]) -> None:
-        self._file, self._topic, self._number = file, topic, number
+        self._file = file
+        self._topic = topic
+        self._number = number
         self._table = f"entries_{number}"
         self.positions: dict[int, int] = {int(partition): offset for partition, offset in about.get("positions", {}).items()}
         self.epochs = {int(partition): (epoch, offset) for partition, (epoch, offset) in about.get("epochs", {}).items()}

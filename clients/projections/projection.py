@@ -68,7 +68,9 @@ class Projection:
             raise ProjectionError(f"table {in_schemas[0]} names a schema; select it in the connection instead")
         if with_keys := [table.name for table in tables if table.foreign_keys]:
             raise ProjectionError(f"table {with_keys[0]} has a foreign key; projections cannot have them")
-        self.name, self.version, self.topics = name, version, tuple(topics)
+        self.name = name
+        self.version = version
+        self.topics = tuple(topics)
         self.tables = {table.name: _with_version(table, version) for table in tables}
         self._fill = fill
 
@@ -131,12 +133,14 @@ class _Build:
     """A monitor that detects when a projection's version has caught up with its topics, and switches readers to it."""
 
     def __init__(self, projection: Projection, engine: Engine, settings: Mapping[str, Any]) -> None:
-        self._projection, self._engine = projection, engine
+        self._projection = projection
+        self._engine = engine
         self._topics = [Topics(topic, settings) for topic in projection.topics]
         self._samples: list[tuple[float, dict[TopicAndPartition, int]]] = []
-        self._progress, self._succeeded_at = Progress(0, 0, is_live=False), time.monotonic()
-        found = versions.versions_of(engine, projection.name)
-        self.is_over = any(one.is_complete and one.number == projection.version for one in found)
+        self._progress = Progress(0, 0, is_live=False)
+        self._succeeded_at = time.monotonic()
+        existing = versions.versions_of(engine, projection.name)
+        self.is_over = any(version.is_complete and version.number == projection.version for version in existing)
 
     def check(self, now: float) -> Progress:
         """Return the build's progress, and finish the version if it has caught up.
@@ -156,20 +160,20 @@ class _Build:
         return self._progress
 
     def _check(self, now: float) -> Progress:
-        ends = {(one.topic, partition): end for one in self._topics for partition, end in one.ends().offsets.items()}
+        ends = {(client.topic, partition): end for client in self._topics for partition, end in client.ends().offsets.items()}
         self._samples = [sample for sample in self._samples if sample[0] > now - BEHIND_MAX_S] + [(now, ends)]
         with self._engine.begin() as connection:
             positions = offsets_of(connection, self._projection.consumer)
         if any(has_reached(positions, sampled) for _, sampled in self._samples):
             versions.finish(self._engine, self._projection.name, self._projection.version)
             self.is_over = True
-        done = sum(min(positions.get(place, 0), end) for place, end in ends.items())
+        done = sum(min(positions.get(tp, 0), end) for tp, end in ends.items())
         return Progress(done, sum(ends.values()), self.is_over)
 
 
 def has_reached(positions: Mapping[TopicAndPartition, int], ends: Mapping[TopicAndPartition, int]) -> bool:
     """Return whether every partition is processed up to its end offset in `ends`."""
-    return all(positions.get(place, 0) >= end for place, end in ends.items())
+    return all(positions.get(partition, 0) >= end for partition, end in ends.items())
 
 
 def _with_version(table: Table, version: int) -> Table:
@@ -179,9 +183,9 @@ def _with_version(table: Table, version: int) -> Table:
     """
     copy = table.to_metadata(MetaData(), name=versions.table_name(table.name, version))
     named: list[Index | Constraint] = [*copy.indexes, *copy.constraints]
-    for one in named:
-        if isinstance(one.name, str):
-            one.name = versions.table_name(one.name, version)
+    for element in named:
+        if isinstance(element.name, str):
+            element.name = versions.table_name(element.name, version)
     return copy
 
 

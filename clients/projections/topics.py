@@ -52,9 +52,9 @@ class Topics:
     def ends(self) -> Ends:
         at_ms = now_ms()
         latest = OffsetSpec.latest()  # type: ignore[no-untyped-call]
-        requests = {TopicPartition(self.topic, one.id): latest for one in self._described().partitions}
+        requests = {TopicPartition(self.topic, partition.id): latest for partition in self._described().partitions}
         futures = self._client.list_offsets(requests, isolation_level=IsolationLevel.READ_COMMITTED, request_timeout=TIMEOUT_S)
-        return Ends(at_ms, {one.partition: int(future.result(2 * TIMEOUT_S).offset) for one, future in futures.items()})
+        return Ends(at_ms, {tp.partition: int(future.result(2 * TIMEOUT_S).offset) for tp, future in futures.items()})
 
     def _described(self) -> Any:
         """Describe the topic. Unlike a metadata request, this never creates it."""

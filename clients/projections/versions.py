@@ -75,10 +75,10 @@ def switch_to(engine: Engine, projection: str, number: int) -> None:
 def finish(engine: Engine, projection: str, number: int) -> None:
     """Record that a version is complete, and switch readers to it unless they use a later one. A second call does nothing."""
     with engine.begin() as connection:
-        found = _versions(connection, projection)
+        existing = _versions(connection, projection)
         version = _find(connection, projection, number)
         if not version.is_complete:
-            if any(one.is_live and one.number > number for one in found):
+            if any(candidate.is_live and candidate.number > number for candidate in existing):
                 _complete(connection, version)
             else:
                 _switch(connection, version)
@@ -102,9 +102,9 @@ def _switch(connection: Connection, version: Version) -> None:
 
 def roll_back(engine: Engine, projection: str) -> int:
     """Let readers use the version before the current one. Returns its number. Raises ProjectionError if there is none."""
-    found = versions_of(engine, projection)
-    live = next((one.number for one in found if one.is_live), 0)
-    earlier = [one.number for one in found if one.is_complete and one.number < live]
+    existing = versions_of(engine, projection)
+    live = next((version.number for version in existing if version.is_live), 0)
+    earlier = [version.number for version in existing if version.is_complete and version.number < live]
     if not earlier:
         raise ProjectionError(f"{projection} has no version before version {live}" if live else f"{projection} has no version")
     switch_to(engine, projection, earlier[-1])
@@ -120,7 +120,7 @@ def drop(engine: Engine, projection: str, number: int) -> None:
         values = {"projection": projection, "number": number, "consumer": consumer_of(projection, number)}
         execute(connection, "DELETE FROM quorumlog_projections WHERE projection = :projection AND version = :number", values)
         execute(connection, "DELETE FROM quorumlog_offsets WHERE consumer = :consumer", values)
-        used = {table for one in _versions(connection, projection) if one.is_live for table in one.tables}
+        used = {table for remaining in _versions(connection, projection) if remaining.is_live for table in remaining.tables}
         for table in version.tables:
             if table not in used:
                 connection.exec_driver_sql(f"DROP VIEW IF EXISTS {_quoted(connection, table)}")
@@ -147,9 +147,9 @@ def add(connection: Connection, projection: str, number: int, tables: list[str])
 
     Raises ProjectionError if another projection has one of the tables.
     """
-    for other in _versions(connection, None):
-        if other.projection != projection and (shared := sorted({*tables} & {*other.tables})):
-            raise ProjectionError(f"table {shared[0]} belongs to the projection {other.projection}; use another name")
+    for version in _versions(connection, None):
+        if version.projection != projection and (shared := sorted({*tables} & {*version.tables})):
+            raise ProjectionError(f"table {shared[0]} belongs to the projection {version.projection}; use another name")
     row = {"projection": projection, "version": number, "complete": 0, "live": 0, "tables_": json.dumps(tables)}
     insert_new(connection, "quorumlog_projections", row)
 
@@ -169,12 +169,12 @@ def _versions(connection: Connection, projection: str | None) -> list[Version]:
 
 
 def _find(connection: Connection, projection: str, number: int) -> Version:
-    found = _versions(connection, projection)
-    for version in found:
+    existing = _versions(connection, projection)
+    for version in existing:
         if version.number == number:
             return version
-    known = ", ".join(str(one.number) for one in found) or "none"
-    raise ProjectionError(f"{projection} has no version {number}; there are: {known}")
+    numbers = ", ".join(str(candidate.number) for candidate in existing) or "none"
+    raise ProjectionError(f"{projection} has no version {number}; there are: {numbers}")
 
 
 def _show(connection: Connection, version: Version) -> None:
@@ -204,7 +204,8 @@ def _replace(connection: Connection, name: str, version: Version, *, keeps_right
     With `keeps_rights`, first try CREATE OR REPLACE, with which PostgreSQL keeps the view's permissions. That works if the
     columns stay and new ones follow them.
     """
-    view, select = _quoted(connection, name), _select(connection, name, version)
+    view = _quoted(connection, name)
+    select = _select(connection, name, version)
     if keeps_rights:
         connection.exec_driver_sql(f"SET LOCAL lock_timeout = '{LOCK_WAIT}'")
         try:

@@ -87,7 +87,8 @@ class View(Mapping[str, Value_co]):
         path        a file that keeps the view on disk. The next start continues with it.
         timeout_s   ViewError is raised if no record arrives for this long before the view is ready
         """
-        self._topic, self._decode = topic, decode
+        self._topic = topic
+        self._decode = decode
         self._changed = threading.Condition()
         self._closing = threading.Event()
         self._error: Exception | None = None
@@ -151,7 +152,8 @@ class View(Mapping[str, Value_co]):
 
     def _present(self) -> Iterator[tuple[str, Value_co]]:
         for key in self:
-            if (value := self._entries.get(key)) is not None:
+            value = self._entries.get(key)
+            if value is not None:
                 yield key, self._decode(value)
 
     def __len__(self) -> int:
@@ -188,11 +190,13 @@ class View(Mapping[str, Value_co]):
     def _run(self) -> None:
         """Follow the topic until the view is closed, and rebuild the entries whenever they are outdated."""
         try:
-            entries, info = self._entries, self._topics.info()
+            entries = self._entries
+            info = self._topics.info()
             self._info = info
             self._refresh_s = min(REFRESH_S, info.delete_retention_ms / 10_000)
             if not entries.positions:
-                entries.topic_id, entries.complete_ms = info.topic_id, now_ms()
+                entries.topic_id = info.topic_id
+                entries.complete_ms = now_ms()
             elif not patiently(lambda: self._resume(info), self._closing) or is_outdated(entries, info):
                 entries = self._successor(info)
             while not self._closing.is_set():
@@ -209,7 +213,8 @@ class View(Mapping[str, Value_co]):
 
         Raises Unavailable if that is not known yet.
         """
-        entries, topic_id = self._entries, base64.urlsafe_b64decode(self._entries.topic_id + "==").hex()
+        entries = self._entries
+        topic_id = base64.urlsafe_b64decode(self._entries.topic_id + "==").hex()
         stored = {number: position_in(entries, number)._replace(topic_id=topic_id) for number in entries.positions}
         with closing(Histories(self._settings)) as histories:
             outcomes = histories.resume(self._topic, stored)
@@ -229,7 +234,8 @@ class View(Mapping[str, Value_co]):
         """Create empty entries in which to rebuild the view. Readers see the former entries until these are complete."""
         log.info("the view of %s is built anew", self._topic)
         entries = self._entries.successor()
-        entries.topic_id, entries.complete_ms = info.topic_id, now_ms()
+        entries.topic_id = info.topic_id
+        entries.complete_ms = now_ms()
         return entries
 
     def _follow(self, entries: Entries) -> None:
@@ -251,14 +257,14 @@ class View(Mapping[str, Value_co]):
                         return
 
     def _spans(self, entries: Entries, ends: Ends) -> dict[TopicPartition, Span]:
-        return {TopicPartition(self._topic, one): position_in(entries, one).rest() for one in ends.offsets}
+        return {TopicPartition(self._topic, number): position_in(entries, number).rest() for number in ends.offsets}
 
     def _apply(self, entries: Entries, polled: Polled) -> None:
-        changes: list[Change] = [(decoded(key), one.value()) for one in polled.records if (key := one.key()) is not None]
+        changes: list[Change] = [(decoded(key), record.value()) for record in polled.records if (key := record.key()) is not None]
         if polled.positions:
             positions = {
-                place.partition: position_in(entries, place.partition).advanced(position.offset, polled.lasts.get(place))
-                for place, position in polled.positions.items()
+                tp.partition: position_in(entries, tp.partition).advanced(position.offset, polled.lasts.get(tp))
+                for tp, position in polled.positions.items()
             }
             store(entries, changes, positions)
             with self._changed:
@@ -270,7 +276,8 @@ class View(Mapping[str, Value_co]):
         entries.complete_ms = ends.at_ms
         entries.publish()
         with self._changed:
-            self._entries, self._is_ready = entries, True
+            self._entries = entries
+            self._is_ready = True
             self._changed.notify_all()
 
     def _refresh(self, reader: Reader, entries: Entries, ends: Ends) -> Ends:
@@ -310,8 +317,8 @@ def position_in(entries: Entries, partition: int) -> StoredPosition:
 
 def store(entries: Entries, changes: list[Change], positions: Mapping[int, StoredPosition]) -> None:
     """Apply changes to a view's entries, together with the offsets and leader epochs of the new positions."""
-    entries.epochs |= {number: (one.epoch, one.epoch_offset) for number, one in positions.items()}
-    entries.apply(changes, {number: one.offset for number, one in positions.items()})
+    entries.epochs |= {number: (position.epoch, position.epoch_offset) for number, position in positions.items()}
+    entries.apply(changes, {number: position.offset for number, position in positions.items()})
 
 
 def is_outdated(entries: Entries, info: TopicInfo) -> bool:

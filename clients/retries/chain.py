@@ -30,7 +30,7 @@ class RetryChain:
         if key is None or key not in self._levels:
             return None
         levels = self._levels[key]
-        older = max((one for one in levels if one < offset), default=None)
+        older = max((waiting_offset for waiting_offset in levels if waiting_offset < offset), default=None)
         return None if older is None else levels[older]
 
     def put(self, key: bytes | None, offset: int, level: int) -> None:

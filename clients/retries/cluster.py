@@ -57,7 +57,10 @@ class KafkaCluster:
 
     def __init__(self, group: str, topics: Sequence[str], levels: int, config: Mapping[str, Any], stop: Event) -> None:
         """Create the missing retry and dead-letter topics, and the clients. Raises RetriesError and KafkaException."""
-        self._group, self._topics, self._levels, self._stop = group, topics, levels, stop
+        self._group = group
+        self._topics = topics
+        self._levels = levels
+        self._stop = stop
         common = {name: value for name, value in config.items() if not name.startswith(CONSUMER_ONLY)}
         connection = {name: value for name, value in common.items() if name != "transactional.id"}
         self._admin = AdminClient(connection)
@@ -86,7 +89,7 @@ class KafkaCluster:
 
     def start(self, worker: Worker) -> None:
         def chains(partitions: Sequence[TopicPartition]) -> list[ChainId]:
-            return [(one.topic, one.partition) for one in partitions]
+            return [(tp.topic, tp.partition) for tp in partitions]
 
         self._source.subscribe(
             list(self._topics),
@@ -114,8 +117,9 @@ class KafkaCluster:
         self._is_source_next = not self._is_source_next
         consumers = [self._source, self._retries] if self._is_source_next else [self._retries, self._source]
         for consumer in consumers:
-            if (found := self._message(consumer.poll(0))) is not None:
-                return found
+            message = self._message(consumer.poll(0))
+            if message is not None:
+                return message
         return self._message(self._source.poll(timeout_s)) if timeout_s else None
 
     def attend(self) -> None:
@@ -124,10 +128,11 @@ class KafkaCluster:
             raise Stopped
         assigned = self._source.assignment()
         self._source.pause(assigned)
-        if (message := self._message(self._source.poll(ATTEND_S))) is not None:
+        message = self._message(self._source.poll(ATTEND_S))
+        if message is not None:
             self._early.append(message)
-        still = [one for one in assigned if Spot(one.topic, one.partition, 0) not in self._paused]
-        self._source.resume(still)  # also those that were revoked meanwhile: see `release`
+        unpaused = [tp for tp in assigned if Spot(tp.topic, tp.partition, 0) not in self._paused]
+        self._source.resume(unpaused)  # also those that were revoked meanwhile: see `release`
 
     def _message(self, message: KafkaMessage | None) -> Message | None:
         """Convert a polled Kafka message.
@@ -136,7 +141,8 @@ class KafkaCluster:
         """
         if message is None:
             return None
-        if (error := message.error()) is not None:
+        error = message.error()
+        if error is not None:
             if error.fatal() or error.code() in FINAL:
                 raise RetriesError(sentence(error))
             return None  # librdkafka continues by itself
@@ -177,9 +183,9 @@ class KafkaCluster:
             self._transactions.ready_producer()  # otherwise the next request waits for an open transaction
             committed = self._committed([self._place(spot) for spot in spots])
             positions = {
-                spot: GroupOffset(one.offset, one.metadata or "")
-                for spot, one in zip(spots, committed, strict=True)
-                if one.offset >= 0
+                spot: GroupOffset(tp.offset, tp.metadata or "")
+                for spot, tp in zip(spots, committed, strict=True)
+                if tp.offset >= 0
             }
             starts = {spot: positions[spot].offset if spot in positions else 0 for spot in spots if spot.level}
             waiting = self._scan(starts)
@@ -205,52 +211,55 @@ class KafkaCluster:
         """
         for spot in [spot for spot in self._paused if spot[:2] in chains]:
             self.resume(spot)
-        gone = [one for one in self._retries.assignment() if self._spot(one.topic, one.partition)[:2] in chains]
-        if gone:
-            self._retries.incremental_unassign(gone)
+        released = [tp for tp in self._retries.assignment() if self._spot(tp.topic, tp.partition)[:2] in chains]
+        if released:
+            self._retries.incremental_unassign(released)
         self._early = deque(message for message in self._early if message.spot[:2] not in chains)
 
     def commit(self, outputs: Sequence[Output], positions: Mapping[Spot, GroupOffset]) -> Refused | None:
-        places = [self._place(spot, position.offset, position.note) for spot, position in positions.items()]
-        return self._transactions.commit(outputs, places, self._source.consumer_group_metadata())
+        partitions = [self._place(spot, position.offset, position.note) for spot, position in positions.items()]
+        return self._transactions.commit(outputs, partitions, self._source.consumer_group_metadata())
 
-    def _committed(self, places: Sequence[TopicPartition]) -> Sequence[TopicPartition]:
+    def _committed(self, partitions: Sequence[TopicPartition]) -> Sequence[TopicPartition]:
         """Fetch the group's committed offsets, waiting for transactions that another member has left open.
 
         Raises KafkaException.
         """
-        found: list[TopicPartition] = self._source.committed(list(places), timeout=REQUEST_TIMEOUT_S)
-        for one in found:
-            if one.error is not None:
-                raise KafkaException(one.error)
-        return found
+        offsets: list[TopicPartition] = self._source.committed(list(partitions), timeout=REQUEST_TIMEOUT_S)
+        for tp in offsets:
+            if tp.error is not None:
+                raise KafkaException(tp.error)
+        return offsets
 
     def _scan(self, starts: Mapping[Spot, int]) -> list[Message]:
         """Read the records that wait in the retry topics, and return them without values. Raises KafkaException and Unready."""
-        places = [self._place(spot) for spot in starts]
+        partitions = [self._place(spot) for spot in starts]
         latest = self._admin.list_offsets(
-            dict.fromkeys(places, LATEST),
+            dict.fromkeys(partitions, LATEST),
             isolation_level=IsolationLevel.READ_UNCOMMITTED,
             request_timeout=REQUEST_TIMEOUT_S,
         )
         wanted = {
-            Partition(one.topic, one.partition): Span(starts[self._spot(one.topic, one.partition)], end.result().offset)
-            for one, end in latest.items()
+            Partition(tp.topic, tp.partition): Span(starts[self._spot(tp.topic, tp.partition)], end.result().offset)
+            for tp, end in latest.items()
         }
         if not any(span.count > 0 for span in wanted.values()):
             return []
-        found, deadline = list[Message](), time.monotonic() + SCAN_TIMEOUT_S
+        messages = list[Message]()
+        deadline = time.monotonic() + SCAN_TIMEOUT_S
         with Reader(self._reading, {"fetch.wait.max.ms": 20}) as reader:
             for batch in reader.batches(wanted, quiet_s=None):  # an end is reached when each transaction before it is over
-                found += (_read(one, self._spot(*partition_of(one)))._replace(value=None) for one in batch)
+                messages += (_read(message, self._spot(*partition_of(message)))._replace(value=None) for message in batch)
                 if not reader.is_complete and (time.monotonic() > deadline or self._stop.is_set()):
                     raise Unready("the end of the retry partitions is not readable yet")
-        return found
+        return messages
 
 
 def _read(message: KafkaMessage, spot: Spot) -> Message:
     try:
-        headers, flaw = tuple(headers_of(message) or ()), ""
+        headers = tuple(headers_of(message) or ())
+        flaw = ""
     except UnreadableHeaders:
-        headers, flaw = (), "the name of a header is not UTF-8, so the record has lost its headers"
+        headers = ()
+        flaw = "the name of a header is not UTF-8, so the record has lost its headers"
     return Message(spot, message.offset() or 0, message.key(), message.value(), headers, message.timestamp()[1], flaw)

@@ -133,16 +133,16 @@ class Handler:
 def seconds(delay: Delay) -> float:
     """Convert a delay ("10s", "1.5m", a timedelta, or a number) to seconds. Raises ValueError if it is invalid or too long."""
     if isinstance(delay, datetime.timedelta):
-        found = delay.total_seconds()
+        delay_s = delay.total_seconds()
     elif isinstance(delay, str):
         match = DELAY.fullmatch(delay.strip())
         if match is None:
             raise ValueError(f"{delay!r} is no delay such as 500ms, 10s, 1.5m, 2h or 1d")
-        found = float(match[1]) * UNITS_S[match[2]]
+        delay_s = float(match[1]) * UNITS_S[match[2]]
     else:
-        found = float(delay)
-    if not 0 <= found < float("inf"):
+        delay_s = float(delay)
+    if not 0 <= delay_s < float("inf"):
         raise ValueError(f"the delay {delay!r} is negative or infinite")
-    if found > DELAY_MAX_DAYS * UNITS_S["d"]:
+    if delay_s > DELAY_MAX_DAYS * UNITS_S["d"]:
         raise ValueError(f"the delay {delay!r} is too long for the retention of retry topics: at most {DELAY_MAX_DAYS} days")
-    return found
+    return delay_s

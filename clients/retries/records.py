@@ -125,7 +125,8 @@ def _name(name: str) -> str:
 
 def smaller_parts(letter: Sequence[Output]) -> list[Output]:
     """Split a dead-letter record into twice as many parts as it has now. Return no parts if they would be too small to help."""
-    value, count = b"".join(part.value or b"" for part in letter), 2 * len(letter)
+    value = b"".join(part.value or b"" for part in letter)
+    count = 2 * len(letter)
     size = -(-len(value) // count)
     headers = tuple(header for header in letter[0].headers if header[0] != PART)
     return [
@@ -141,16 +142,16 @@ def record_of(message: Message) -> Record:
     spot = message.spot
     if spot.level == 0:
         return Record(*spot[:2], message.offset, message.key, message.value, message.headers, message.timestamp_ms)
-    found = texts(message.headers)
+    header_texts = texts(message.headers)
     return Record(
         topic=spot.topic,
-        partition=number(found, PARTITION, spot.partition),
-        offset=number(found, OFFSET, message.offset),
+        partition=number(header_texts, PARTITION, spot.partition),
+        offset=number(header_texts, OFFSET, message.offset),
         key=message.key,
         value=message.value,
         headers=without_own(message.headers),
-        timestamp_ms=number(found, TIMESTAMP, message.timestamp_ms),
-        attempt=number(found, ATTEMPTS, 0) + 1,
+        timestamp_ms=number(header_texts, TIMESTAMP, message.timestamp_ms),
+        attempt=number(header_texts, ATTEMPTS, 0) + 1,
     )
 
 
@@ -164,7 +165,7 @@ def moving_headers(record: Record, *, group: str, attempts: int, due_ms: int, er
 
     `error` is None if it only waits behind another record of its key.
     """
-    own = {
+    added = {
         TOPIC: record.topic,
         PARTITION: record.partition,
         OFFSET: record.offset,
@@ -174,7 +175,7 @@ def moving_headers(record: Record, *, group: str, attempts: int, due_ms: int, er
         **({DUE: due_ms} if due_ms else {}),
         **(_cause(error) if error else {}),
     }
-    return (*without_own(record.headers), *((name, str(value).encode(errors="replace")) for name, value in own.items()))
+    return (*without_own(record.headers), *((name, str(value).encode(errors="replace")) for name, value in added.items()))
 
 
 def _cause(error: Exception) -> dict[str, str]:

@@ -34,23 +34,23 @@ def prepare(admin: AdminClient, group: str, sources: Collection[str], levels: in
     """
 
     def topics() -> Mapping[str, Any]:
-        found: Mapping[str, Any] = admin.list_topics(timeout=REQUEST_TIMEOUT_S).topics
-        if missing := [source for source in sources if source not in found]:
+        listed: Mapping[str, Any] = admin.list_topics(timeout=REQUEST_TIMEOUT_S).topics
+        if missing := [source for source in sources if source not in listed]:
             raise RetriesError(f"topic {missing[0]!r} does not exist, or this client may not read it")
-        return found
+        return listed
 
-    known = persist(topics, METADATA_LAG_S, lambda error: isinstance(error, RetriesError))
-    return {source: _prepare(admin, group, source, levels, known) for source in sources}
+    existing = persist(topics, METADATA_LAG_S, lambda error: isinstance(error, RetriesError))
+    return {source: _prepare(admin, group, source, levels, existing) for source in sources}
 
 
-def _prepare(admin: AdminClient, group: str, source: str, levels: int, known: Mapping[str, Any]) -> SourceTopic:
-    while retry_topic(group, source, levels + 1) in known:
+def _prepare(admin: AdminClient, group: str, source: str, levels: int, existing: Mapping[str, Any]) -> SourceTopic:
+    while retry_topic(group, source, levels + 1) in existing:
         levels += 1
-    count = len(known[source].partitions)
+    count = len(existing[source].partitions)
     for name in [*(retry_topic(group, source, level) for level in range(1, levels + 1)), dead_topic(group, source)]:
-        if name not in known:
-            _create(admin, name, source, known[source])
-        elif len(known[name].partitions) < count:
+        if name not in existing:
+            _create(admin, name, source, existing[source])
+        elif len(existing[name].partitions) < count:
             change = admin.create_partitions([NewPartitions(name, count)], request_timeout=REQUEST_TIMEOUT_S)[name]
             _wait(name, change, KafkaError.INVALID_PARTITIONS)
     return SourceTopic(count, levels)
@@ -63,7 +63,7 @@ def _create(admin: AdminClient, name: str, source: str, metadata: Any) -> None:
     if size:
         config["max.message.bytes"] = str(size + max(size // 10, HEADER_BYTES))
     config["retention.ms"] = "-1" if name.endswith(".dlq") else str(RETRY_RETENTION_MS)
-    replicas = max(len(one.replicas) for one in metadata.partitions.values())
+    replicas = max(len(partition.replicas) for partition in metadata.partitions.values())
     topic = NewTopic(name, len(metadata.partitions), replicas, config=config)
     change = admin.create_topics([topic], request_timeout=REQUEST_TIMEOUT_S)[name]
     _wait(name, change, KafkaError.TOPIC_ALREADY_EXISTS)
@@ -76,13 +76,13 @@ def _settings(admin: AdminClient, source: str) -> dict[str, str]:
     """
     resource = ConfigResource(ConfigResource.Type.TOPIC, source)
     try:
-        found = admin.describe_configs([resource], request_timeout=REQUEST_TIMEOUT_S)[resource].result(REQUEST_TIMEOUT_S)
+        described = admin.describe_configs([resource], request_timeout=REQUEST_TIMEOUT_S)[resource].result(REQUEST_TIMEOUT_S)
     except KafkaException as error:
         if error.args[0].code() in REFUSALS:
             return {}
         raise
-    inherited = {name: str(found[name].value) for name in ("max.message.bytes", "min.insync.replicas") if name in found}
-    return inherited | {name: value for name, value in KEEPING_ALL.items() if name in found}  # if the cluster knows them
+    inherited = {name: str(described[name].value) for name in ("max.message.bytes", "min.insync.replicas") if name in described}
+    return inherited | {name: value for name, value in KEEPING_ALL.items() if name in described}  # if the cluster knows them
 
 
 def _wait(name: str, change: Any, code_of_others: int) -> None:

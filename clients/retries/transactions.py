@@ -115,8 +115,8 @@ class Transactions:
 
     def _has(self, offsets: Sequence[TopicPartition]) -> bool:
         """Return whether the group's committed offsets have reached these offsets."""
-        found = self._committed([TopicPartition(one.topic, one.partition) for one in offsets])
-        return all(one.offset >= wanted.offset for one, wanted in zip(found, offsets, strict=True))
+        committed = self._committed([TopicPartition(tp.topic, tp.partition) for tp in offsets])
+        return all(stored.offset >= wanted.offset for stored, wanted in zip(committed, offsets, strict=True))
 
     def _recover(self, error: KafkaError) -> None:
         """Abort the failed transaction if the error requires that. Otherwise, or if the abort fails, discard the producer."""
@@ -158,11 +158,11 @@ def _produce(producer: Producer, outputs: Sequence[Output]) -> Refused | None:
 
 
 def _send(producer: Producer, output: Output, on_delivery: Callable[[KafkaError | None, Message], None]) -> None:
-    place: dict[str, Any] = {} if output.partition is None else {"partition": output.partition}
+    partition_option: dict[str, Any] = {} if output.partition is None else {"partition": output.partition}
     while True:
         try:
             producer.produce(
-                output.topic, output.value, output.key, headers=list(output.headers), on_delivery=on_delivery, **place
+                output.topic, output.value, output.key, headers=list(output.headers), on_delivery=on_delivery, **partition_option
             )
             return
         except BufferError:

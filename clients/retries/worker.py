@@ -134,7 +134,9 @@ class Worker:
     """
 
     def __init__(self, cluster: Cluster, policy: Policy, handle: Callable[[Record], None]) -> None:
-        self._cluster, self._policy, self._handle = cluster, policy, handle
+        self._cluster = cluster
+        self._policy = policy
+        self._handle = handle
         self._new: list[ChainId] = []
         self._chains: dict[ChainId, RetryChain] = {}
         self._places: dict[Spot, _Place] = {}
@@ -146,7 +148,7 @@ class Worker:
         self._handling: Spot | None = None
         self._is_unsettled = False  # a commit of partitions that are still here may have succeeded or not
         self._suspects: dict[Spot, int] = {}  # with the number of records that are noted before they are handled
-        self._wary = 0  # the number of records for which transactions are small
+        self._small_commits_left = 0  # the number of records for which transactions are small
         self._committed_at = self._refreshed_at = cluster.now()
 
     def step(self) -> None:
@@ -158,7 +160,7 @@ class Worker:
             self._receive(message, is_due=True)
         else:
             is_idle = not self._positions
-            message = self._cluster.poll(self._patience_s() if is_idle else LINGER_S)
+            message = self._cluster.poll(self._poll_timeout_s() if is_idle else LINGER_S)
             self._open()
             if self._is_unsettled:
                 self._commit()  # the same outputs as before, so that the cluster can say whether it has them
@@ -166,7 +168,7 @@ class Worker:
                 self._suspects.clear()
             if message is not None and message.spot[:2] in self._chains:
                 self._receive(message)
-        if message is None or self._is_enough():
+        if message is None or self._is_commit_due():
             self._refresh()
             self._commit()
 
@@ -181,10 +183,10 @@ class Worker:
 
     def on_revoked(self, chains: Sequence[ChainId]) -> None:
         """Try to commit the finished records, with the notes of a clean stop, and release these chains."""
-        for spot, place in self._places.items():
+        for spot, state in self._places.items():
             # If the handler ends the process, the note about its record remains.
-            if spot[:2] in chains and place.is_noted and place.position is not None and spot != self._handling:
-                self._positions[spot] = GroupOffset(place.position.offset)
+            if spot[:2] in chains and state.is_noted and state.position is not None and spot != self._handling:
+                self._positions[spot] = GroupOffset(state.position.offset)
         try:
             self._commit_once()
         except Unready as error:
@@ -194,14 +196,14 @@ class Worker:
 
     def on_lost(self, chains: Sequence[ChainId]) -> None:
         """Release these chains and discard their uncommitted results. Another member may already handle their records."""
-        gone = set(chains)
+        lost = set(chains)
         self._cluster.release([chain for chain in chains if chain in self._chains])
-        self._new = [chain for chain in self._new if chain not in gone]
-        self._chains = {chain: found for chain, found in self._chains.items() if chain not in gone}
-        self._places = {spot: place for spot, place in self._places.items() if spot[:2] not in gone}
-        self._positions = {spot: position for spot, position in self._positions.items() if spot[:2] not in gone}
-        self._fates = [fate for fate in self._fates if fate.spot[:2] not in gone]
-        self._full -= gone
+        self._new = [chain for chain in self._new if chain not in lost]
+        self._chains = {chain: retry_chain for chain, retry_chain in self._chains.items() if chain not in lost}
+        self._places = {spot: state for spot, state in self._places.items() if spot[:2] not in lost}
+        self._positions = {spot: position for spot, position in self._positions.items() if spot[:2] not in lost}
+        self._fates = [fate for fate in self._fates if fate.spot[:2] not in lost]
+        self._full -= lost
 
     def _open(self) -> None:
         """Load the state of newly assigned chains, retrying until the cluster is ready."""
@@ -223,7 +225,8 @@ class Worker:
 
         This keeps an outage from moving a whole topic.
         """
-        source, count = Spot(*chain, 0), self._chains[chain].count
+        source = Spot(*chain, 0)
+        count = self._chains[chain].count
         if chain not in self._full and count >= self._policy.waiting_max:
             log.warning("%s-%d is paused: %d of its records wait for a retry", *chain, count)
             self._full.add(chain)
@@ -234,7 +237,7 @@ class Worker:
 
     # --- messages
 
-    def _patience_s(self) -> float:
+    def _poll_timeout_s(self) -> float:
         """Return how long an idle poll may wait before a held message is due."""
         return max(0.0, min(IDLE_S, self._due_ms / 1000 - self._cluster.now()))
 
@@ -243,37 +246,38 @@ class Worker:
         now_ms = self._cluster.now() * 1000
         if now_ms < self._due_ms:
             return None
-        found = None
-        for spot, place in self._places.items():
-            if found is None and place.held and due_ms(place.held[0]) <= now_ms:
-                found = place.held.popleft()
-                if not place.held:
+        message = None
+        for spot, state in self._places.items():
+            if message is None and state.held and due_ms(state.held[0]) <= now_ms:
+                message = state.held.popleft()
+                if not state.held:
                     self._cluster.resume(spot)
-        self._due_ms = min((due_ms(place.held[0]) for place in self._places.values() if place.held), default=math.inf)
-        return found
+        self._due_ms = min((due_ms(state.held[0]) for state in self._places.values() if state.held), default=math.inf)
+        return message
 
-    def _hold(self, message: Message, place: _Place) -> None:
-        if not place.held:
+    def _hold(self, message: Message, state: _Place) -> None:
+        if not state.held:
             self._cluster.pause(message.spot)
-        place.held.append(message)
-        self._due_ms = min(self._due_ms, due_ms(place.held[0]))
+        state.held.append(message)
+        self._due_ms = min(self._due_ms, due_ms(state.held[0]))
 
     def _receive(self, message: Message, *, is_due: bool = False) -> None:
         """Hold a message until it is due, move it behind an older record of its key, or handle it."""
-        spot, record = message.spot, record_of(message)
-        place = self._places.setdefault(spot, _Place(None))
+        spot = message.spot
+        record = record_of(message)
+        state = self._places.setdefault(spot, _Place(None))
         level = self._chains[spot[:2]].level_ahead(record.key, record.offset)
-        if not is_due and (place.held or (level is None and due_ms(message) > self._cluster.now() * 1000)):
-            self._hold(message, place)
+        if not is_due and (state.held or (level is None and due_ms(message) > self._cluster.now() * 1000)):
+            self._hold(message, state)
         elif level is not None and not message.flaw:
             self._move(message, record, level)
         else:
-            self._try(message, record, place)
+            self._try(message, record, state)
 
-    def _try(self, message: Message, record: Record, place: _Place) -> None:
+    def _try(self, message: Message, record: Record, state: _Place) -> None:
         """Call the handler for a record, unless it is unreadable or has caused too many crashes, and queue the result."""
-        crashes = self._note(message, place)
-        if self._places.get(message.spot) is not place:
+        crashes = self._note(message, state)
+        if self._places.get(message.spot) is not state:
             return  # the partition has another owner now
         try:
             if 0 < self._policy.crashes_max <= crashes:
@@ -291,14 +295,15 @@ class Worker:
 
     def _fail(self, message: Message, record: Record, error: Exception) -> None:
         """Send a failed record to the next retry topic, or to the dead-letter topic if no further attempt is allowed."""
-        policy, place = self._policy, _name(record)
+        policy = self._policy
+        record_name = _name(record)
         if isinstance(error, (GiveUp, Crash, *policy.give_up)) or record.attempt > len(policy.delays_s):
-            log.error("%s goes to the dead-letter topic after %d attempts: %r", place, record.attempt, error)
+            log.error("%s goes to the dead-letter topic after %d attempts: %r", record_name, record.attempt, error)
             self._chains[message.spot[:2]].remove(record.key, record.offset)
             self._finish(message, record, [self._letter(message.spot.partition, record, error)], is_dead=True)
             return
         delay_s = policy.delays_s[record.attempt - 1]
-        log.warning("%s is tried again in %g s: %r", place, delay_s, error)
+        log.warning("%s is tried again in %g s: %r", record_name, delay_s, error)
         self._move(message, record, record.attempt, error, round((self._cluster.now() + delay_s) * 1000))
 
     def _move(self, message: Message, record: Record, level: int, error: Exception | None = None, due_ms: int = 0) -> None:
@@ -320,7 +325,7 @@ class Worker:
         self._bytes += sum(len(output.value or b"") for output in outputs)
         self._set(spot, GroupOffset(message.offset + 1, f"{STARTED}:1"))
         self._limit(spot[:2])
-        self._wary = max(0, self._wary - 1)
+        self._small_commits_left = max(0, self._small_commits_left - 1)
         if spot in self._suspects:
             self._suspects[spot] -= 1
             if not self._suspects[spot]:
@@ -331,20 +336,21 @@ class Worker:
     def _set(self, spot: Spot, position: GroupOffset) -> None:
         self._places[spot].position = self._positions[spot] = position
 
-    def _note(self, message: Message, place: _Place) -> int:
+    def _note(self, message: Message, state: _Place) -> int:
         """Commit a note before a record is handled, and return how many earlier owners crashed at this record.
 
         A note is needed only for the first record of a partition, and while crashes are suspected.
         """
-        crashes, spot = 0, message.spot
-        if place.is_noted and not self._suspects:
+        crashes = 0
+        spot = message.spot
+        if state.is_noted and not self._suspects:
             return 0
         note = ""
-        if not place.is_noted:
-            kind, starts = _parsed(place.position)
-            place.is_noted = True
+        if not state.is_noted:
+            kind, starts = _parsed(state.position)
+            state.is_noted = True
             crashes = starts if kind == HANDLING else 0
-            self._wary = RECORDS_MAX if starts else self._wary
+            self._small_commits_left = RECORDS_MAX if starts else self._small_commits_left
             if crashes or starts > 1:
                 self._suspects[spot] = WARY_MAX
             note = f"{STARTED}:{starts + 1}"
@@ -354,9 +360,9 @@ class Worker:
         self._commit()
         return crashes
 
-    def _is_enough(self) -> bool:
+    def _is_commit_due(self) -> bool:
         """Return whether to commit now, because the pending transaction is large or the last commit is long ago."""
-        count_max = WARY_MAX if self._wary else RECORDS_MAX
+        count_max = WARY_MAX if self._small_commits_left else RECORDS_MAX
         is_large = len(self._fates) >= count_max or self._bytes >= BYTES_MAX
         return is_large or self._cluster.now() >= self._committed_at + COMMIT_S
 
@@ -369,9 +375,9 @@ class Worker:
         if now < self._refreshed_at + REFRESH_S:
             return
         self._refreshed_at = now
-        for spot, place in self._places.items():
-            if place.position is not None:
-                self._positions.setdefault(spot, place.position)
+        for spot, state in self._places.items():
+            if state.position is not None:
+                self._positions.setdefault(spot, state.position)
 
     def _commit(self) -> None:
         """Commit the pending transaction, retrying until it succeeds or its partitions are lost."""
@@ -393,7 +399,8 @@ class Worker:
             if refused is None:
                 self._fates.clear()
                 self._positions.clear()
-                self._bytes, self._is_unsettled = 0, False
+                self._bytes = 0
+                self._is_unsettled = False
             else:
                 self._refuse(outputs[refused.output][0], refused)
         self._committed_at = self._cluster.now()
