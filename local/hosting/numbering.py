@@ -1,4 +1,4 @@
-"""The nodes of a host that has a number: those that it has room for, and all that it has had before."""
+"""Derives a host's number from the list of hosts, and chooses the ids of its nodes."""
 
 import re
 from collections.abc import Collection, Sequence
@@ -13,7 +13,7 @@ SECOND_NODE = "SECOND_NODE"  # the file of node/controller/second_node.py, which
 
 
 def number_in(hosts: Sequence[str], host: str) -> int:
-    """The position of a host, from 1. Raises LocalClusterError."""
+    """Return the position of `host` in `hosts`, from 1. Raises LocalClusterError if it is missing or the list is invalid."""
     names = [name.lower().rstrip(".") for name in hosts]
     for name in names:
         if not re.fullmatch(r"[^\s,;@/]+", name) or name.count(":") == 1:
@@ -26,12 +26,15 @@ def number_in(hosts: Sequence[str], host: str) -> int:
 
 
 def earlier_nodes(data_dir: Path) -> set[int]:
-    """Nodes with a directory or a file of settings. The file also shows a node whose data is on another disk."""
+    """Return the ids of the nodes that have a directory or a config file in `data_dir`.
+
+    The file also reveals a node whose data is on another disk.
+    """
     return {int(found[1]) for name in entries(data_dir) if (found := NODE_ENTRY.fullmatch(name))}
 
 
 def entries(directory: Path) -> list[str]:
-    """The names in a directory, if it exists. Raises LocalClusterError."""
+    """Return the names in a directory except lost+found, or [] if it does not exist. Raises LocalClusterError."""
     try:
         return [one.name for one in directory.iterdir() if one.name != "lost+found"]
     except FileNotFoundError:
@@ -41,7 +44,10 @@ def entries(directory: Path) -> list[str]:
 
 
 def chosen_nodes(number: int, *, count: int, earlier: Collection[int]) -> list[int]:
-    """The first node, the earlier ones, and new ones up to `count`. Raises LocalClusterError for a node of another host."""
+    """Return the ids of the nodes to run on a host: its first node, its earlier nodes, and new ones up to `count`.
+
+    Raises LocalClusterError if an earlier node belongs to another host.
+    """
     own = nodes_of_host(number)
     if foreign := sorted(set(earlier) - set(own)):
         before = host_number_of(foreign[0])
@@ -54,7 +60,10 @@ def chosen_nodes(number: int, *, count: int, earlier: Collection[int]) -> list[i
 
 
 def check_voters_stay(settings_file: Path, voters: str) -> None:
-    """Raises LocalClusterError if a node ran with one voter, and `hosts` now gives more. Those would wait for a new cluster."""
+    """Check that a cluster that began with one voter does not get more from a longer `hosts`.
+
+    Raises LocalClusterError, because the additional voters would wait for a new cluster.
+    """
     try:
         before = str(parse_toml(read_text(settings_file), str(settings_file)).get("voters", voters))
     except TextError:  # a new node
@@ -67,7 +76,10 @@ def check_voters_stay(settings_file: Path, voters: str) -> None:
 
 
 def check_number_is_free(number: int, first_data_dir: Path) -> None:
-    """Raises LocalClusterError if the first node of the host has found another node with its id."""
+    """Check that no other machine uses this host number.
+
+    Raises LocalClusterError if the host's first node has recorded that another node has its id.
+    """
     note = first_data_dir / SECOND_NODE
     try:
         reason = note.read_text().strip()

@@ -41,7 +41,7 @@ WITH_SECRETS = ("first_user", "settings", "node")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class HostFile:
-    """The keys of the file."""
+    """The content of `host.toml`, with one field for each key."""
 
     cluster_id: str
     host: str  # the name by which clients and other machines reach this one
@@ -77,7 +77,10 @@ class HostedNode:
 
     @property
     def format_words(self) -> list[str]:
-        """A new directory is formatted for a new cluster only: in an old one, an empty directory is a lost disk."""
+        """The command-line arguments that format this node's data directory.
+
+        They format it only for a new cluster: in an existing cluster, an empty directory means a lost disk.
+        """
         settings = self.settings
         identity = [f"--cluster-id={settings['cluster_id']}", f"--node-id={self.node_id}"]
         return ["format", f"--data-dir={settings['data_dir']}", *identity, "--ignore-formatted", "--only-new-cluster"]
@@ -88,7 +91,7 @@ class HostedNode:
 
 
 def read_host_file(path: Path) -> HostFile:
-    """Raises LocalClusterError that names the key, what it is, and what is allowed."""
+    """Read and validate `host.toml`. Raises LocalClusterError that names the key, its value, and what is allowed."""
     text = ""
     try:
         text = read_text(path)
@@ -101,7 +104,7 @@ def read_host_file(path: Path) -> HostFile:
 
 
 def parse_host_file(values: Mapping[str, Any]) -> HostFile:
-    """Raises LocalClusterError."""
+    """Validate the parsed TOML of `host.toml`, and return it as a HostFile. Raises LocalClusterError."""
     known, hints = {one.name: one for one in fields(HostFile)}, get_type_hints(HostFile)
     values = _with_checked_nodes(values)
     for name, value in values.items():
@@ -130,7 +133,10 @@ def parse_host_file(values: Mapping[str, Any]) -> HostFile:
 
 
 def _with_checked_nodes(values: Mapping[str, Any]) -> Mapping[str, Any]:
-    """Tables [nodes.ID] mean the same as [node.ID]. TOML does not allow them beside a value of `nodes`."""
+    """Return the values with `nodes` validated, and with tables [nodes.ID] renamed to [node.ID].
+
+    Both mean the same, but TOML does not allow the former beside a value of `nodes`.
+    """
     match values.get("nodes"):
         case None:
             return values
@@ -148,6 +154,7 @@ def _with_checked_nodes(values: Mapping[str, Any]) -> Mapping[str, Any]:
 
 
 def _is_of(hint: Any, value: Any) -> bool:
+    """Return whether a TOML value matches a type hint."""
     kind, parts = get_origin(hint) or hint, get_args(hint)
     if not isinstance(value, kind) or (kind is int and isinstance(value, bool)):
         return False
@@ -162,13 +169,14 @@ def _name_of(hint: Any) -> str:
 
 
 def _check_numbered(file: HostFile) -> None:
-    """The file is the same on all machines, so it can have settings of the nodes of others."""
+    """Check that each table [node.ID] names a node of one of the hosts. All machines share the file, so any host will do."""
     ids = {str(node_id) for number in range(1, len(file.hosts) + 1) for node_id in nodes_of_host(number)}
     if unknown := sorted(file.node.keys() - ids):
         raise LocalClusterError(f"[node.{unknown[0]}] has settings of a node that none of hosts has; host 1 has 101 to 199")
 
 
 def _check_listed(file: HostFile) -> None:
+    """Validate a host file that lists its `node_ids`."""
     if file.hosts:
         raise LocalClusterError("hosts needs nodes instead of node_ids; with node_ids, name the other machines in voters")
     ids = file.node_ids
@@ -188,7 +196,7 @@ def _check(file: HostFile) -> None:
 
 
 def plan_nodes(file: HostFile, resources: Resources | None = None) -> list[HostedNode]:
-    """The nodes of the machine. Raises LocalClusterError for a setting that a node would refuse."""
+    """Return the nodes to run on this machine, with their settings. Raises LocalClusterError for an invalid setting."""
     nodes = []
     for index, node_id in _indexed_nodes(file, resources):
         settings = _settings_of(file, index, node_id) | file.settings | file.node.get(str(node_id), {})
@@ -215,12 +223,12 @@ def plan_nodes(file: HostFile, resources: Resources | None = None) -> list[Hoste
 
 
 def wanted_count(file: HostFile, resources: Resources) -> int:
-    """How many nodes the machine would have without its earlier ones."""
+    """Return the number of nodes that the file asks for on this machine, regardless of nodes that already exist."""
     return resources.node_count if file.nodes == AUTO else int(file.nodes) or len(file.node_ids)
 
 
 def _indexed_nodes(file: HostFile, resources: Resources | None) -> list[tuple[int, int]]:
-    """The index of each node's ports, and its id."""
+    """Return (port index, node id) for each node of this machine."""
     if (number := file.number) is None:
         return list(enumerate(file.node_ids))
     elsewhere = {int(node_id): str(own["data_dir"]) for node_id, own in file.node.items() if "data_dir" in own}
@@ -260,23 +268,23 @@ def _settings_of(file: HostFile, index: int, node_id: int) -> dict[str, Any]:
 
 
 def protocol_of(file: HostFile) -> str:
-    """How clients connect."""
+    """Return the security protocol of the Kafka listener, such as SASL_SSL or PLAINTEXT."""
     return file.kafka_protocol or ("SASL_SSL" if file.certs_dir else "PLAINTEXT")
 
 
 def listener_name(file: HostFile) -> str:
-    """The certificate that all nodes of the machine show to their clients."""
+    """Return the file name, without extension, of the certificate that this machine's nodes present to clients."""
     return _own_or_shared(file, f"listener-{file.host}")
 
 
 def _own_or_shared(file: HostFile, name: str) -> str:
-    """The host's certificate stands in for one that does not exist."""
+    """Return the certificate name `name`, or that of the numbered host's shared certificate if `name` has no file."""
     number = file.number
     return name if number is None or os.path.exists(Path(file.certs_dir, f"{name}.pem")) else host_name(number)
 
 
 def certificate_names(file: HostFile, nodes: Sequence[HostedNode]) -> list[str]:
-    """Of the files in `certs_dir` that the nodes use, without their endings."""
+    """Return the names, without extension, of the certificate files in `certs_dir` that the nodes use."""
     if not file.certs_dir:
         return []
     shown = {str(node.settings.get("tls_certificate_file", "")) for node in nodes}
@@ -286,7 +294,10 @@ def certificate_names(file: HostFile, nodes: Sequence[HostedNode]) -> list[str]:
 
 
 def check_certificates(nodes: Sequence[HostedNode]) -> None:
-    """Raises LocalClusterError. At a start each node checks its own, so that one fault does not stop the others."""
+    """Validate the existing certificates of all nodes.
+
+    Raises LocalClusterError. At a start, each node checks its own instead, so that one fault does not stop the others.
+    """
     from quorumlog.node.kafka.tls.certificates import check_existing_certificates
 
     for node in nodes:
@@ -297,7 +308,10 @@ def check_certificates(nodes: Sequence[HostedNode]) -> None:
 
 
 def listen_address(file: HostFile) -> str:
-    """Loopback has many addresses (127.0.0.0/8), so several hosts can be tried on one machine."""
+    """Return the IP address to listen on: 0.0.0.0, or the host's own address if that is a loopback address.
+
+    Loopback has many addresses (127.0.0.0/8), so several hosts can be tried on one machine.
+    """
     if not is_loopback(file.host):
         return ANYWHERE
     return "127.0.0.1" if file.host == "localhost" else file.host
@@ -308,17 +322,19 @@ def readiness_port(file: HostFile) -> int:
 
 
 def _first_of_hosts(file: HostFile) -> str:
+    """Return the default `voters` setting with `hosts`: the first node of each of the first one or three hosts."""
     voting = enumerate(file.hosts[: min(voter_count(len(file.hosts)), VOTING_HOSTS)], start=1)
     return ",".join(f"{nodes_of_host(number)[0]}@{host}:{file.base_port + PEER_PORT_OFFSET}" for number, host in voting)
 
 
 def _all_here(file: HostFile) -> str:
+    """Return the default `voters` setting with `node_ids`: the first one, three or five nodes of this machine."""
     ids = file.node_ids[: voter_count(len(file.node_ids))]
     return ",".join(f"{node_id}@{file.host}:{file.base_port + PEER_PORT_OFFSET + index}" for index, node_id in enumerate(ids))
 
 
 def core_sets(available: Collection[int], node_count: int) -> Sequence[frozenset[int]]:
-    """The processor cores of each node: no core is shared, and all nodes have the same number. Raises LocalClusterError."""
+    """Divide the available CPU cores into equal, disjoint sets, one per node. Raises LocalClusterError if there are too few."""
     each = len(available) // node_count
     if not each:
         raise LocalClusterError(f"pin_cores: {node_count} nodes need as many cores, and this process may use {len(available)}")

@@ -22,16 +22,21 @@ CLIENT_TIMEOUT_S = 2.0
 
 
 class Server(TCPServer):
-    """Not an HTTPServer: that one resolves its own name at the start, and waits if the name service does not respond."""
+    """A TCP server for health checks.
+
+    Unlike HTTPServer, it does not resolve its own name at the start, which blocks if the name service does not respond.
+    """
 
     allow_reuse_address = True
 
     def handle_error(self, request: Any, client_address: Any) -> None:
-        """A client that disconnects early is no error."""
+        """Ignore the error, because clients may disconnect early."""
 
 
 class Readiness:
-    """Two threads, from `start` to `close`: one requests /readyz of each node again and again, the other responds to clients.
+    """An HTTP server that reports whether all nodes of this machine are ready.
+
+    Two threads run from `start` to `close`: one polls /readyz of each node, and the other responds to clients.
 
     A client never waits for a node.
     """
@@ -39,9 +44,9 @@ class Readiness:
     def __init__(
         self, nodes: Sequence[HostedNode], address: tuple[str, int], say: Callable[[str], None], *, new_nodes_wait: bool = False
     ) -> None:
-        """Raises LocalClusterError if the address cannot be used.
+        """Bind the server to `address`. Raises LocalClusterError if the address cannot be used.
 
-        With `new_nodes_wait`, they start after the first node is ready, which shows that no other machine has the host's number.
+        With `new_nodes_wait`, new nodes start after the first node is ready, which shows that the host's number is unique.
         """
         self._waiting = {node.node_id for node in nodes[1:] if new_nodes_wait and node.is_new}
         self._nodes = nodes
@@ -64,11 +69,11 @@ class Readiness:
         self._server.server_close()
 
     def may_start(self, node: HostedNode) -> bool:
-        """Once true for a node, it stays true."""
+        """Return whether a node may start, or must still wait for the first node. Once true for a node, it stays true."""
         return node.node_id not in self._waiting
 
     def response(self, path: str) -> tuple[int, dict[str, object]]:
-        """Status and body for a path."""
+        """Return the HTTP status and the JSON body for a request of this path."""
         if path == "/healthz":
             return 200, {"status": "ok"}
         if path != "/readyz":
@@ -102,7 +107,7 @@ class Readiness:
         respond = self.response
 
         class Handler(BaseHTTPRequestHandler):
-            """Clients are served in turn, so that a silent or slow one must not keep the others waiting."""
+            """A request handler that disconnects slow clients, because clients are served one at a time."""
 
             def setup(self) -> None:
                 super().setup()

@@ -23,12 +23,15 @@ class Resources:
 
     @property
     def node_count(self) -> int:
-        """One core is left for the kernel, and for the threads that sync and compact."""
+        """The number of nodes that the cores and the memory suffice for.
+
+        One core is left for the kernel, and for the threads that sync and compact.
+        """
         return max(1, min(self.cores - 1, self.memory_bytes // NODE_BYTES, NODES_MAX))
 
 
 def read_resources(process: Path = PROCESS) -> Resources:
-    """The least of what the machine, the CPU affinity and the cgroups allow. A part of a core does not count."""
+    """Return the whole cores and the memory that the machine, the CPU affinity and the cgroups allow this process."""
     cores = len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1
     for group in _groups(process, "cpu"):
         with suppress(ValueError):  # no quota
@@ -39,13 +42,13 @@ def read_resources(process: Path = PROCESS) -> Resources:
 
 
 def _memory_limits(group: Path) -> list[int]:
-    """With cgroup v1, memory.stat also has the limit of ancestors that a container cannot see."""
+    """Return a cgroup's memory limits. With v1, memory.stat adds the limit of ancestors that a container cannot see."""
     inherited = re.findall(r"^hierarchical_memory_limit ([0-9]+)$", _text(group / "memory.stat"), re.MULTILINE)
     return [*_numbers(group, *MEMORY_LIMITS), *map(int, inherited)]
 
 
 def _groups(process: Path, controller: str) -> Iterator[Path]:
-    """The directories of the process's cgroup and of its visible ancestors, whose limits apply too. See cgroups(7)."""
+    """Yield the directories of the process's cgroup and of its visible ancestors, whose limits apply too. See cgroups(7)."""
     for line in _text(process / "cgroup").splitlines():
         _, controllers, group = line.split(":", 2)
         if controllers and controller not in controllers.split(","):
@@ -57,7 +60,7 @@ def _groups(process: Path, controller: str) -> Iterator[Path]:
 
 
 def _mounts(process: Path, controller: str | None) -> Iterator[tuple[Path, Path]]:
-    """The mounted cgroup and the mount point: for a controller of cgroup v1, or else for v2."""
+    """Yield (mounted cgroup, mount point) for each mount of a cgroup v1 controller, or of v2 if `controller` is None."""
     for line in _text(process / "mountinfo").splitlines():
         mount, _, source = (part.split(" ") for part in line.partition(" - "))
         if (source[0] == "cgroup" and controller in source[-1].split(",")) if controller else source[0] == "cgroup2":
@@ -69,7 +72,7 @@ def _unescaped(path: str) -> Path:
 
 
 def _numbers(group: Path, *files: str) -> list[int]:
-    """The numbers in these files, without "max" and -1, which mean no limit."""
+    """Return the numbers in these files of a cgroup, without "max" and -1, which mean no limit."""
     return [int(word) for file in files for word in _text(group / file).split() if word.isdigit()]
 
 

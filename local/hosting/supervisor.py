@@ -23,18 +23,18 @@ POLL_S = 0.1
 
 @dataclass(slots=True)
 class Restarts:
-    """When a node starts again."""
+    """The backoff between the restarts of one node."""
 
     short_runs: int = 0  # in a row
 
     def pause_s(self, ran_s: float) -> float:
-        """The pause after a run of this length."""
+        """Record that the node exited after `ran_s` seconds, and return how long to wait before it starts again."""
         self.short_runs = 0 if ran_s >= LONG_RUN_S else self.short_runs + 1
         return pause_after(max(self.short_runs, 1), first_s=PAUSE_S, max_s=PAUSE_MAX_S)
 
 
 class _Supervised:
-    """One node: the commands that are still to run, the process of the present one, and when the next one begins."""
+    """One supervised node: its commands (format, then run), its current process, and the time of its next start."""
 
     def __init__(self, node: HostedNode, commands: Sequence[Sequence[str]], cores: Collection[int]) -> None:
         self.node = node
@@ -46,7 +46,7 @@ class _Supervised:
         self._began = self._due = 0.0
 
     def step(self, now: float, say: Callable[[str], None]) -> None:
-        """Start what is due, and see what has ended. Times are in seconds of one clock."""
+        """Start the node's next command if it is due, or schedule a restart if its process has exited. `now` is in seconds."""
         if self.process is None:
             if now >= self._due:
                 self._start(now, say)
@@ -74,7 +74,10 @@ class _Supervised:
 
 
 class Supervisor:
-    """Lives as long as the service. Its caller calls `run`, and `stop` at the end, whatever happens."""
+    """A supervisor that starts the nodes of this machine, and restarts those that exit.
+
+    Its owner calls `run`, and always `stop` at the end.
+    """
 
     def __init__(
         self,
@@ -86,7 +89,10 @@ class Supervisor:
         node_command: Sequence[str] = NODE_COMMAND,
         may_start: Callable[[HostedNode], bool] = lambda _: True,
     ) -> None:
-        """`cores` has those of each node; without it, the kernel chooses. `say` gets lines for the operator."""
+        """Prepare to supervise `nodes`.
+
+        `cores` has the CPU cores of each node; without it, the kernel chooses. `say` receives messages for the operator.
+        """
         self._say = say
         self._may_start = may_start
         self._supervised = [
@@ -99,7 +105,7 @@ class Supervisor:
         ]
 
     def run(self, check: Callable[[], None]) -> None:
-        """Until `check` raises; it is called several times per second."""
+        """Start and restart the nodes until `check` raises an exception. `check` is called several times per second."""
         while True:
             check()
             for one in self._supervised:

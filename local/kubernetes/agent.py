@@ -23,7 +23,7 @@ logger = logging.getLogger(__name__)
 
 
 class Agent:
-    """Lives as long as its pod."""
+    """The sidecar of a node's pod, which refreshes the node's certificate and drains the node before the pod stops."""
 
     def __init__(self, kubernetes: Kubernetes, release: Release, node: int, shared: Shared, connect: Callable[[], Admin]) -> None:
         self._kubernetes, self._release, self._node, self._shared, self._connect = kubernetes, release, node, shared, connect
@@ -41,7 +41,7 @@ class Agent:
             self.drain()
 
     def refresh(self) -> None:
-        """A failure of one part does not prevent the other."""
+        """Fetch the node's current certificate, and return the node to service, even if the fetch fails."""
         try:
             self._shared.fetch_certificate(self._kubernetes, self._release, self._node)
         finally:
@@ -60,7 +60,7 @@ class Agent:
         logger.info("node %d is in service", self._node)
 
     def drain(self) -> None:
-        """Return when the node can stop, or when waiting is useless. Kubernetes allows no refusal."""
+        """Drain the node, and wait until it can stop safely or waiting is useless. Kubernetes stops the pod in any case."""
         with self._connect() as admin:
             try:
                 persist(lambda: self._require_safety(admin), self._release.drain_seconds)
@@ -79,6 +79,7 @@ class Agent:
             raise ChartError("; ".join(reasons))
 
     def _do_all_stop(self) -> bool:
+        """Return whether the whole cluster is stopping, because it was uninstalled or scaled to zero."""
         try:
             nodes = self._kubernetes.stateful_set()
         except ChartError as error:

@@ -26,6 +26,8 @@ class Forbidden(ChartError):
 
 @dataclass(frozen=True, slots=True)
 class StatefulSet:
+    """The size and the rollout status of the StatefulSet that runs the nodes."""
+
     replicas: int
     declared: int  # the value `replicas` of the chart, which `kubectl scale` does not change
     ready: int
@@ -35,7 +37,10 @@ class StatefulSet:
 
 
 def send_to(address: str, method: str, path: str, body: object, token: str) -> tuple[int, bytes]:
-    """An empty token stands for the pod's own. That is read each time, because the kubelet replaces it."""
+    """Send a request to the Kubernetes API server, and return the status and the body.
+
+    An empty token means the pod's own, which is read each time because the kubelet replaces it.
+    """
     try:
         token = token or (ACCOUNT / "token").read_text("ascii")
         headers = {"Authorization": f"Bearer {token}", "Content-Type": "application/json"}
@@ -50,7 +55,7 @@ def send_to(address: str, method: str, path: str, body: object, token: str) -> t
 
 
 class Kubernetes:
-    """The resources of one release. Each method raises ChartError."""
+    """A client for the Kubernetes resources of one release. Each method raises ChartError."""
 
     def __init__(self, release: Release, send: Send, token: str = "") -> None:
         self._release, self._send, self._token = release, send, token
@@ -58,7 +63,7 @@ class Kubernetes:
         self._labels = {"app.kubernetes.io/name": "quorumlog", "quorumlog/cluster": release.name}
 
     def as_account(self, name: str) -> "Kubernetes":
-        """With the permissions of another service account, for TOKEN_S."""
+        """Return a client with the permissions of another service account, valid for TOKEN_S seconds."""
         granted = self._request("POST", f"{self._core}/serviceaccounts/{name}/token", {"spec": {"expirationSeconds": TOKEN_S}})
         return Kubernetes(self._release, self._send, granted["status"]["token"])
 
@@ -68,7 +73,7 @@ class Kubernetes:
         return {key: base64.b64decode(value).decode(errors="replace") for key, value in found.get("data", {}).items()}
 
     def values(self, name: str, *keys: str) -> list[str]:
-        """Of a Secret that must have them."""
+        """Return the values of these keys in a Secret. Raises ChartError if the Secret or a value is missing."""
         if (found := self.secret(name)) is None:
             raise ChartError(f"the Secret {name} does not exist")
         if missing := [key for key in keys if not found.get(key)]:
@@ -80,7 +85,7 @@ class Kubernetes:
         return password.rstrip("\r\n")
 
     def write_secret(self, name: str, component: str, values: Mapping[str, str], *, replace: bool = False) -> None:
-        """It lacks the label `app.kubernetes.io/instance`, for which Argo CD would prune it."""
+        """Create or replace a Secret. It gets no label `app.kubernetes.io/instance`, because Argo CD would then prune it."""
         body = {
             "metadata": {"name": name, "labels": self._labels | {"app.kubernetes.io/component": component}},
             "data": {key: base64.b64encode(value.encode()).decode() for key, value in values.items()},
@@ -112,11 +117,12 @@ class Kubernetes:
         return any("deletionTimestamp" not in one["metadata"] for one in self._request("GET", path)["items"])
 
     def machine_label(self, machine: str, label: str) -> str:
+        """Return the value of a label of a Kubernetes node, or "" if there is none."""
         found = self._request("GET", f"/api/v1/nodes/{machine}")
         return str(found["metadata"].get("labels", {}).get(label, "")) if found else ""
 
     def _request(self, method: str, path: str, body: object = None) -> Any:
-        """None if there is nothing to read or to delete."""
+        """Send a request and return its parsed JSON response, or None if there is nothing to read or to delete."""
         status, content = self._send(method, path, body, self._token)
         if status == HTTPStatus.NOT_FOUND and body is None:
             return None

@@ -7,7 +7,7 @@ APPLIED = "applied"
 
 
 def check(kubernetes: Kubernetes, release: Release, goal: Goal) -> None:
-    """Raises ChartError."""
+    """Check that the release's new values do not harm the existing cluster. Raises ChartError."""
     applied = kubernetes.secret(release.secret(APPLIED))
     if nodes := kubernetes.stateful_set():
         _check_fixed_values(nodes, goal)
@@ -22,12 +22,13 @@ def check(kubernetes: Kubernetes, release: Release, goal: Goal) -> None:
 
 
 def create_record(kubernetes: Kubernetes, release: Release) -> None:
-    """An empty one, so that `finish` needs no permission to create Secrets."""
+    """Create the empty Secret that records the applied release, so that `finish` needs no permission to create Secrets."""
     if kubernetes.secret(release.secret(APPLIED)) is None:
         kubernetes.write_secret(release.secret(APPLIED), APPLIED, {})
 
 
 def record(kubernetes: Kubernetes, release: Release, goal: Goal) -> None:
+    """Save the replica count, the cluster id and the pod digest of the completed release in its Secret."""
     values = {"replicas": str(goal.replicas), "clusterId": release.cluster_id, "template": goal.template}
     kubernetes.write_secret(release.secret(APPLIED), APPLIED, values, replace=True)
 
@@ -40,7 +41,10 @@ def _check_fixed_values(nodes: StatefulSet, goal: Goal) -> None:
 
 
 def _check_restart(nodes: StatefulSet) -> None:
-    """Kubernetes stops the highest pod even if another is down. A failed update, or a cluster that is down, can be repaired."""
+    """Refuse a rolling restart while some nodes are down, because Kubernetes would stop the highest pod anyway.
+
+    A failed update, or a cluster that is completely down, may still be repaired.
+    """
     if 0 < nodes.ready < nodes.declared and not nodes.is_updating:
         raise ChartError(
             f"this change restarts the nodes, but only {nodes.ready} of {nodes.declared} are ready. Repair the others first, "

@@ -22,7 +22,7 @@ logger = logging.getLogger(__name__)
 
 
 def create_passwords(kubernetes: Kubernetes, release: Release) -> None:
-    """Those that are missing. A new release also gets the permission to begin a cluster."""
+    """Create the missing password Secrets. A new release also gets the Secret that permits it to begin a cluster."""
 
     def create(ending: str, values: Mapping[str, str]) -> None:
         if kubernetes.secret(release.secret(ending)) is None:
@@ -55,7 +55,7 @@ def _login(user: str) -> dict[str, str]:
 
 
 def issue_certificates(kubernetes: Kubernetes, release: Release, goal: Goal, now: datetime.datetime) -> None:
-    """Those that are missing, were issued for other values, or are in the last third of their life."""
+    """Issue the certificates that are missing, were issued for other values, or are in the last third of their life."""
     if not goal.certificates:
         return
     life = datetime.timedelta(days=goal.days)

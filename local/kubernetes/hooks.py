@@ -32,7 +32,10 @@ logger = logging.getLogger(__name__)
 
 
 def prepare(kubernetes: Kubernetes, release: Release, goal: Goal, login: Login) -> None:
-    """Only a scale-down needs the cluster, so that an upgrade or a rollback can repair one that is down."""
+    """Run the hook before Helm applies a release: validate it, create its Secrets, and vacate the nodes to be removed.
+
+    Only a scale-down needs the cluster, so that an upgrade or a rollback can repair one that is down.
+    """
     check_settings(release)
     changes.check(kubernetes, release, goal)
     changes.create_record(kubernetes, release)
@@ -44,6 +47,7 @@ def prepare(kubernetes: Kubernetes, release: Release, goal: Goal, login: Login) 
 
 
 def finish(kubernetes: Kubernetes, release: Release, goal: Goal, login: Login) -> None:
+    """Run the hook after Helm has applied a release: wait for the rollout, remove vacated nodes, and fill new ones."""
     persist(partial(_admit_agents, kubernetes, login), START_S)
     kubernetes.delete_secret(release.secret(FOUNDING))
     persist(partial(_require_rollout, kubernetes, goal), goal.replicas * (START_S + release.drain_seconds))
@@ -57,6 +61,7 @@ def finish(kubernetes: Kubernetes, release: Release, goal: Goal, login: Login) -
 
 
 def _admit_agents(kubernetes: Kubernetes, login: Login) -> None:
+    """Create the agents' ACLs, and create or replace their user unless it can log in already."""
     with login(ADMIN) as admin:
         admin.acls.create(AGENT_ACLS)
         exists = AGENT in admin.users.all()

@@ -20,6 +20,8 @@ logger = logging.getLogger(__name__)
 
 @dataclass(frozen=True, slots=True)
 class Pod:
+    """The facts about a node's pod that its init container needs."""
+
     node: int
     machine: str
     zone: str  # Kubernetes copies it from the machine since version 1.35
@@ -29,7 +31,7 @@ class Pod:
 
 
 def initialize(kubernetes: Kubernetes, release: Release, pod: Pod, shared: Shared, connect: Callable[[], Admin]) -> None:
-    """Raises ChartError while the node must not start."""
+    """Write the node's certificate and settings to the shared directory. Raises ChartError while the node must not start."""
     if (nodes := kubernetes.stateful_set()) and pod.node > nodes.declared:
         raise ChartError(
             f"the release has {counted(nodes.declared, 'node')}: change the value `replicas` instead of using `kubectl scale`"
@@ -54,7 +56,10 @@ def initialize(kubernetes: Kubernetes, release: Release, pod: Pod, shared: Share
 
 
 def _require_cluster(connect: Callable[[], Admin]) -> None:
-    """Otherwise the first voters could begin a second cluster, if all of them have lost their volumes."""
+    """Raise ChartError unless the cluster has a quorum.
+
+    Otherwise the first voters could begin a second cluster, if all of them have lost their volumes.
+    """
     try:
         with connect() as admin:
             admin.quorum.voters()

@@ -1,4 +1,4 @@
-"""What the chart tells its programs, and the names that follow from it. `templates/_helpers.tpl` writes the same fields."""
+"""The values that the Helm chart passes to its programs, and derived names. `templates/_helpers.tpl` writes the same fields."""
 
 from pathlib import Path
 
@@ -13,7 +13,7 @@ FOUNDING = "founding"  # only while this Secret exists may empty volumes begin a
 
 
 class ChartError(Exception):
-    """A step cannot be done. The message says what the operator can do."""
+    """The error of a step of the Helm chart that cannot be done. The message says what the operator can do."""
 
 
 class External(msgspec.Struct, frozen=True, rename="camel"):
@@ -28,7 +28,7 @@ class External(msgspec.Struct, frozen=True, rename="camel"):
 
 
 class Release(msgspec.Struct, frozen=True, rename="camel"):
-    """Part of each node's pod: a change restarts the nodes."""
+    """The values of a Helm release that are part of each node's pod, so that a change restarts the nodes."""
 
     name: str
     namespace: str
@@ -40,6 +40,7 @@ class Release(msgspec.Struct, frozen=True, rename="camel"):
     external: External | None = None
 
     def secret(self, ending: str) -> str:
+        """Return the name of the release's Secret with this suffix."""
         return f"{self.name}-{ending}"
 
     def node_secret(self, node: int) -> str:
@@ -49,6 +50,7 @@ class Release(msgspec.Struct, frozen=True, rename="camel"):
         return f"{self.name}-{node}.{self.name}-nodes.{self.namespace}.svc"
 
     def connect(self, user: str, password: str, ca_file: Path) -> Admin:
+        """Return an admin client that logs in to the release's cluster as `user`."""
         return Admin(
             {
                 "bootstrap.servers": ",".join(f"{self.host(node)}:{KAFKA_PORT}" for node in FIRST_VOTERS),
@@ -62,7 +64,7 @@ class Release(msgspec.Struct, frozen=True, rename="camel"):
 
 
 class Certificate(msgspec.Struct, frozen=True):
-    """That of a node; without `node`, that of the console or the gateway."""
+    """A certificate to issue into a Secret: for a node, or, without `node`, for the console or the gateway."""
 
     secret: str
     hosts: list[str]
@@ -70,7 +72,10 @@ class Certificate(msgspec.Struct, frozen=True):
 
 
 class Goal(msgspec.Struct, frozen=True):
-    """What only the jobs know, because it changes with the number of nodes. With cert-manager, `certificates` is empty."""
+    """The desired state of a release that only the jobs receive, because it changes with the number of nodes.
+
+    With cert-manager, `certificates` is empty.
+    """
 
     replicas: int
     days: int

@@ -21,7 +21,7 @@ LOG = Observer(notify=logger.info)
 
 
 def vacate(admin: Admin, replicas: int) -> list[int]:
-    """Move all replicas and votes away from the higher nodes, and return their ids. A refusal changes nothing."""
+    """Move all replicas and votes off the nodes with ids above `replicas`, and return those ids. A refusal changes nothing."""
     state = read_state(admin)
     leaving = [node.id for node in state.summary.nodes if node.id > replicas]
     for node in leaving:
@@ -44,9 +44,12 @@ def vacate(admin: Admin, replicas: int) -> list[int]:
 
 
 def next_voter_change(voters: Collection[int], replicas: int) -> int | None:
-    """The node to add or to remove next. A vote passes to a remaining node if there is one, and the number ends odd.
+    """Return the next node to add to or remove from the voter set in a scale-down, or None if it is complete.
 
-    The highest voter goes last, so that an interrupted change is recognized and continued.
+    A vote passes to a remaining node if there is one, and the final number of voters is odd.
+
+    The highest voter goes last, so that an interrupted change is recognized and continued. For example, with the voters
+    {1, 2, 5} and 3 replicas, node 3 is added, and then node 5 is removed.
     """
     staying, leaving = sorted(one for one in voters if one <= replicas), sorted(one for one in voters if one > replicas)
     if not leaving:

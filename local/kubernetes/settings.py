@@ -18,6 +18,7 @@ MEMORY_DIVISORS = {  # the part of the container's memory that each setting may 
 
 
 def node_settings(release: Release, node: int, shared: Shared, *, rack: str, memory_bytes: int, has_ipv6: bool) -> dict[str, str]:
+    """Return all settings of a pod's node: its rack, limits that fit its memory, the user's settings and the chart's."""
     settings = _chosen(release) | _fixed(release, node, shared, "[::]" if has_ipv6 else "0.0.0.0")
     config = _config(settings)
     limits = {name: str(min(getattr(config, name), memory_bytes // divisor)) for name, divisor in MEMORY_DIVISORS.items()}
@@ -25,7 +26,7 @@ def node_settings(release: Release, node: int, shared: Shared, *, rack: str, mem
 
 
 def check_settings(release: Release) -> None:
-    """Raises ChartError for settings with which a node would not start, before any node is restarted."""
+    """Validate the release's node settings before any node is restarted. Raises ChartError if a node would not start."""
     fixed = _fixed(release, 1, Shared(), "0.0.0.0")
     if taken := sorted(fixed.keys() & release.settings.keys()):
         raise ChartError(f"settings: the chart sets {', '.join(taken)}")
@@ -41,11 +42,13 @@ def _config(settings: dict[str, str]) -> NodeConfig:
 
 
 def _chosen(release: Release) -> dict[str, str]:
+    """Return the user's settings as strings, with the admin user added to `super_users`."""
     chosen = {name: str(value).lower() if isinstance(value, bool) else str(value) for name, value in release.settings.items()}
     return chosen | {"super_users": ";".join(filter(None, (f"User:{ADMIN}", chosen.get("super_users"))))}
 
 
 def _fixed(release: Release, node: int, shared: Shared, any_address: str) -> dict[str, str]:
+    """Return the settings that the chart sets for a node, and that the user may not override."""
     listeners = [("INTERNAL", KAFKA_PORT, f"{release.host(node)}:{KAFKA_PORT}")]
     if release.external:
         listeners.append(("EXTERNAL", EXTERNAL_PORT, release.external.address(node)))

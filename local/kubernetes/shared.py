@@ -9,6 +9,8 @@ from .release import Release
 
 
 class Shared:
+    """The paths in the in-memory directory that the containers of a node's pod share."""
+
     def __init__(self, root: Path = Path("/run/quorumlog")) -> None:
         self._root = root
         self.environment = root / "environment"  # the node's settings, for `sh`
@@ -19,7 +21,10 @@ class Shared:
         self.lock = root / "agent.lock"  # the node's preStop hook waits until the agent releases it
 
     def fetch_certificate(self, kubernetes: Kubernetes, release: Release, node: int) -> None:
-        """All pods of a StatefulSet mount the same Secrets, so each pod requests its own instead: see `templates/keys.yaml`."""
+        """Copy the node's certificate, key and CA from its Secret into the shared directory, if they have changed.
+
+        All pods of a StatefulSet mount the same Secrets, so each pod requests its own instead: see `templates/keys.yaml`.
+        """
         secret = release.node_secret(node)
         texts = kubernetes.as_account(secret).values(secret, "ca.crt", "tls.crt", "tls.key")
         files = dict(zip((self.ca.name, f"node-{node}.pem", f"node-{node}.key"), map(str.encode, texts), strict=True))

@@ -24,6 +24,8 @@ INITIALIZE_S = 600.0  # then the pod's status shows the reason, and Kubernetes s
 
 
 class Steps(click.Group):
+    """The group of the chart's commands, which reports AdminError and ChartError without a traceback."""
+
     def invoke(self, ctx: click.Context) -> Any:
         try:
             return super().invoke(ctx)
@@ -106,7 +108,7 @@ def _kubernetes() -> Kubernetes:
 
 
 def _login(user: str) -> Admin:
-    """For a hook, whose pod may start before the Secrets exist."""
+    """Return an admin client for a hook. It reads the Secrets through the API, because the pod may start before they exist."""
     [ca] = _kubernetes().values(_release().node_secret(1), "ca.crt")
     file = Path(tempfile.gettempdir(), "ca.pem")
     file.write_text(ca, "utf-8")
@@ -114,5 +116,5 @@ def _login(user: str) -> Admin:
 
 
 def _connect_agent() -> Admin:
-    """The password is mounted, so that a drain does not depend on the API server."""
+    """Return an admin client for the agent. Its password is mounted, so that a drain does not depend on the API server."""
     return _release().connect(AGENT, Path("/agent/password").read_text("utf-8").rstrip("\r\n"), Shared().ca)

@@ -17,7 +17,10 @@ logger = logging.getLogger(__name__)
 
 
 def persist(step: Callable[[], T], timeout_s: float) -> T:
-    """Logs each new reason, and raises the last one at the timeout."""
+    """Retry `step` after each AdminError or ChartError, and return its result.
+
+    Logs each new error, and raises the last one at the timeout.
+    """
     deadline, logged = time.monotonic() + timeout_s, ""
     while True:
         try:
