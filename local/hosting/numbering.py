@@ -30,13 +30,13 @@ def earlier_nodes(data_dir: Path) -> set[int]:
 
     The file also reveals a node whose data is on another disk.
     """
-    return {int(found[1]) for name in entries(data_dir) if (found := NODE_ENTRY.fullmatch(name))}
+    return {int(match[1]) for name in entries(data_dir) if (match := NODE_ENTRY.fullmatch(name))}
 
 
 def entries(directory: Path) -> list[str]:
     """Return the names in a directory except lost+found, or [] if it does not exist. Raises LocalClusterError."""
     try:
-        return [one.name for one in directory.iterdir() if one.name != "lost+found"]
+        return [entry.name for entry in directory.iterdir() if entry.name != "lost+found"]
     except FileNotFoundError:
         return []
     except OSError as error:
@@ -48,15 +48,19 @@ def chosen_nodes(number: int, *, count: int, earlier: Collection[int]) -> list[i
 
     Raises LocalClusterError if an earlier node belongs to another host.
     """
-    own = nodes_of_host(number)
-    if foreign := sorted(set(earlier) - set(own)):
-        before = host_number_of(foreign[0])
-        advice = f"It was host {before}: correct host, or the order of hosts" if before else "Keep node_ids on this machine"
-        raise LocalClusterError(
-            f"data_dir has node {foreign[0]}, but this is host {number}, with the nodes {own[0]} to {own[-1]}. {advice}"
+    host_nodes = nodes_of_host(number)
+    if foreign := sorted(set(earlier) - set(host_nodes)):
+        former_number = host_number_of(foreign[0])
+        advice = (
+            f"It was host {former_number}: correct host, or the order of hosts"
+            if former_number
+            else "Keep node_ids on this machine"
         )
-    kept = {own[0], *earlier}
-    return sorted([*kept, *[node for node in own if node not in kept][: max(0, count - len(kept))]])
+        raise LocalClusterError(
+            f"data_dir has node {foreign[0]}, but this is host {number}, with the nodes {host_nodes[0]} to {host_nodes[-1]}. {advice}"
+        )
+    kept = {host_nodes[0], *earlier}
+    return sorted([*kept, *[node for node in host_nodes if node not in kept][: max(0, count - len(kept))]])
 
 
 def check_voters_stay(settings_file: Path, voters: str) -> None:
@@ -65,12 +69,12 @@ def check_voters_stay(settings_file: Path, voters: str) -> None:
     Raises LocalClusterError, because the additional voters would wait for a new cluster.
     """
     try:
-        before = str(parse_toml(read_text(settings_file), str(settings_file)).get("voters", voters))
+        former_voters = str(parse_toml(read_text(settings_file), str(settings_file)).get("voters", voters))
     except TextError:  # a new node
         return
-    if "," in voters and "," not in before:
+    if "," in voters and "," not in former_voters:
         raise LocalClusterError(
-            f'hosts has grown, but the cluster began with one voter. Set voters = "{before}" on all machines, start them, '
+            f'hosts has grown, but the cluster began with one voter. Set voters = "{former_voters}" on all machines, start them, '
             "and add voters with `quorumlog quorum add`"
         )
 

@@ -105,18 +105,19 @@ def read_host_file(path: Path) -> HostFile:
 
 def parse_host_file(values: Mapping[str, Any]) -> HostFile:
     """Validate the parsed TOML of `host.toml`, and return it as a HostFile. Raises LocalClusterError."""
-    known, hints = {one.name: one for one in fields(HostFile)}, get_type_hints(HostFile)
+    known_fields = {declared.name: declared for declared in fields(HostFile)}
+    hints = get_type_hints(HostFile)
     values = _with_checked_nodes(values)
     for name, value in values.items():
-        if name not in known:
-            nearest = difflib.get_close_matches(name, known, n=1)
+        if name not in known_fields:
+            nearest = difflib.get_close_matches(name, known_fields, n=1)
             guess = f"did you mean {nearest[0]!r}?" if nearest else "settings of nodes belong under [settings]."
-            raise LocalClusterError(f"unknown key {name!r}; {guess} Known are {', '.join(known)}")
-        if name != "nodes" and not _is_of(hints[name], value):
+            raise LocalClusterError(f"unknown key {name!r}; {guess} Known are {', '.join(known_fields)}")
+        if name != "nodes" and not _has_type(hints[name], value):
             shown = "of another type" if name in WITH_SECRETS else repr(value)
             raise LocalClusterError(f"{name} is {shown}; expected {_name_of(hints[name])}")
-    for name, one in known.items():
-        if name not in values and one.default is MISSING and one.default_factory is MISSING:
+    for name, declared in known_fields.items():
+        if name not in values and declared.default is MISSING and declared.default_factory is MISSING:
             raise LocalClusterError(f"{name} is not set")
     file = HostFile(**values)
     file = replace(file, host=file.host.strip(), data_dir=meant_path(file.data_dir), certs_dir=meant_path(file.certs_dir))
@@ -146,21 +147,22 @@ def _with_checked_nodes(values: Mapping[str, Any]) -> Mapping[str, Any]:
             return {"node" if name == "nodes" else name: value for name, value in values.items()}
         case str(text) if text.strip().lower() == AUTO:
             return {**values, "nodes": AUTO}
-        case count if _is_of(int, count) and 1 <= count <= NODES_MAX:
+        case count if _has_type(int, count) and 1 <= count <= NODES_MAX:
             return values
         case other:
             shown = "a list" if isinstance(other, list) else repr(other)  # a list of tables can contain secrets
             raise LocalClusterError(f'nodes is {shown}; expected "{AUTO}", or a number from 1 to {NODES_MAX}')
 
 
-def _is_of(hint: Any, value: Any) -> bool:
+def _has_type(hint: Any, value: Any) -> bool:
     """Return whether a TOML value matches a type hint."""
-    kind, parts = get_origin(hint) or hint, get_args(hint)
+    kind = get_origin(hint) or hint
+    parts = get_args(hint)
     if not isinstance(value, kind) or (kind is int and isinstance(value, bool)):
         return False
     if kind is list:
-        return all(_is_of(parts[0], one) for one in value)
-    return kind is not dict or parts[1] is Any or all(_is_of(parts[1], one) for one in value.values())
+        return all(_has_type(parts[0], element) for element in value)
+    return kind is not dict or parts[1] is Any or all(_has_type(parts[1], element) for element in value.values())
 
 
 def _name_of(hint: Any) -> str:
@@ -207,9 +209,9 @@ def plan_nodes(file: HostFile, resources: Resources | None = None) -> list[Hoste
         except ConfigError as error:
             raise LocalClusterError(f"node {node_id}: {error}") from error
         settings["data_dir"] = config.data_dir  # `format` gets the same directory as the node
-        known = config.voter_addresses.get(node_id)
-        if known is not None and known != config.peer_address:
-            raise LocalClusterError(f"voters says that node {node_id} is at {known}, but it is at {config.peer_address}")
+        voter_address = config.voter_addresses.get(node_id)
+        if voter_address is not None and voter_address != config.peer_address:
+            raise LocalClusterError(f"voters says that node {node_id} is at {voter_address}, but it is at {config.peer_address}")
         http = config.http_listen.replace(ANYWHERE, "127.0.0.1")
         nodes.append(
             HostedNode(node_id, settings, Path(file.data_dir) / f"node-{node_id}.toml", http, not _has_data(config.data_dir))
@@ -218,7 +220,7 @@ def plan_nodes(file: HostFile, resources: Resources | None = None) -> list[Hoste
     if len(set(directories)) < len(directories):
         raise LocalClusterError("two nodes have the same data_dir")
     if file.nodes and not file.voters:
-        check_voters_stay(nodes[0].config_file, _first_of_hosts(file))
+        check_voters_stay(nodes[0].config_file, _voters_of_hosts(file))
     return nodes
 
 
@@ -231,9 +233,11 @@ def _indexed_nodes(file: HostFile, resources: Resources | None) -> list[tuple[in
     """Return (port index, node id) for each node of this machine."""
     if (number := file.number) is None:
         return list(enumerate(file.node_ids))
-    elsewhere = {int(node_id): str(own["data_dir"]) for node_id, own in file.node.items() if "data_dir" in own}
+    custom_data_dirs = {
+        int(node_id): str(overrides["data_dir"]) for node_id, overrides in file.node.items() if "data_dir" in overrides
+    }
     earlier = earlier_nodes(Path(file.data_dir))
-    earlier |= {node_id for node_id, path in elsewhere.items() if host_number_of(node_id) == number and _has_data(path)}
+    earlier |= {node_id for node_id, path in custom_data_dirs.items() if host_number_of(node_id) == number and _has_data(path)}
     ids = chosen_nodes(number, count=wanted_count(file, resources or read_resources()), earlier=earlier)
     return [(nodes_of_host(number).index(node_id), node_id) for node_id in ids]
 
@@ -246,14 +250,16 @@ def _has_data(directory: str) -> bool:
 
 
 def _settings_of(file: HostFile, index: int, node_id: int) -> dict[str, Any]:
-    port, listen, protocol = file.base_port + index, listen_address(file), protocol_of(file)
+    port = file.base_port + index
+    listen = listen_address(file)
+    protocol = protocol_of(file)
     certificate = str(Path(file.certs_dir) / listener_name(file))
     tls = {"tls_certificate_file": f"{certificate}.pem", "tls_key_file": f"{certificate}.key"}
     return {
         "node_id": node_id,
         "cluster_id": file.cluster_id,
         "data_dir": str(Path(file.data_dir) / f"node-{node_id}"),
-        "voters": file.voters or (_first_of_hosts(file) if file.nodes else _all_here(file)),
+        "voters": file.voters or (_voters_of_hosts(file) if file.nodes else _voters_of_node_ids(file)),
         "host": file.host,
         "rack": file.rack,
         "kafka_listen": f"{protocol}://{listen}:{port}",
@@ -287,10 +293,10 @@ def certificate_names(file: HostFile, nodes: Sequence[HostedNode]) -> list[str]:
     """Return the names, without extension, of the certificate files in `certs_dir` that the nodes use."""
     if not file.certs_dir:
         return []
-    shown = {str(node.settings.get("tls_certificate_file", "")) for node in nodes}
-    own = str(Path(file.certs_dir) / f"{listener_name(file)}.pem")
+    listener_files = {str(node.settings.get("tls_certificate_file", "")) for node in nodes}
+    default_file = str(Path(file.certs_dir) / f"{listener_name(file)}.pem")
     names = [_own_or_shared(file, certificate_name(file.certs_dir, node.node_id)) for node in nodes]
-    return list(dict.fromkeys([*names, *([listener_name(file)] if own in shown else [])]))
+    return list(dict.fromkeys([*names, *([listener_name(file)] if default_file in listener_files else [])]))
 
 
 def check_certificates(nodes: Sequence[HostedNode]) -> None:
@@ -321,13 +327,13 @@ def readiness_port(file: HostFile) -> int:
     return file.base_port + READINESS_PORT_OFFSET
 
 
-def _first_of_hosts(file: HostFile) -> str:
+def _voters_of_hosts(file: HostFile) -> str:
     """Return the default `voters` setting with `hosts`: the first node of each of the first one or three hosts."""
     voting = enumerate(file.hosts[: min(voter_count(len(file.hosts)), VOTING_HOSTS)], start=1)
     return ",".join(f"{nodes_of_host(number)[0]}@{host}:{file.base_port + PEER_PORT_OFFSET}" for number, host in voting)
 
 
-def _all_here(file: HostFile) -> str:
+def _voters_of_node_ids(file: HostFile) -> str:
     """Return the default `voters` setting with `node_ids`: the first one, three or five nodes of this machine."""
     ids = file.node_ids[: voter_count(len(file.node_ids))]
     return ",".join(f"{node_id}@{file.host}:{file.base_port + PEER_PORT_OFFSET + index}" for index, node_id in enumerate(ids))
@@ -335,8 +341,8 @@ def _all_here(file: HostFile) -> str:
 
 def core_sets(available: Collection[int], node_count: int) -> Sequence[frozenset[int]]:
     """Divide the available CPU cores into equal, disjoint sets, one per node. Raises LocalClusterError if there are too few."""
-    each = len(available) // node_count
-    if not each:
+    cores_per_node = len(available) // node_count
+    if not cores_per_node:
         raise LocalClusterError(f"pin_cores: {node_count} nodes need as many cores, and this process may use {len(available)}")
     cores = sorted(available)
-    return [frozenset(cores[index * each : (index + 1) * each]) for index in range(node_count)]
+    return [frozenset(cores[index * cores_per_node : (index + 1) * cores_per_node]) for index in range(node_count)]

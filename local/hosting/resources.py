@@ -56,7 +56,7 @@ def _groups(process: Path, controller: str) -> Iterator[Path]:
         for root, directory in _mounts(process, controller if controllers else None):
             if Path(group).is_relative_to(root):  # a container mounts only its part of the tree
                 inner = Path(group).relative_to(root)
-                yield from (directory / one for one in (inner, *inner.parents))
+                yield from (directory / ancestor for ancestor in (inner, *inner.parents))
 
 
 def _mounts(process: Path, controller: str | None) -> Iterator[tuple[Path, Path]]:

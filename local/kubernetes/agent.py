@@ -26,7 +26,11 @@ class Agent:
     """The sidecar of a node's pod, which refreshes the node's certificate and drains the node before the pod stops."""
 
     def __init__(self, kubernetes: Kubernetes, release: Release, node: int, shared: Shared, connect: Callable[[], Admin]) -> None:
-        self._kubernetes, self._release, self._node, self._shared, self._connect = kubernetes, release, node, shared, connect
+        self._kubernetes = kubernetes
+        self._release = release
+        self._node = node
+        self._shared = shared
+        self._connect = connect
         self._is_in_service = False
 
     def run(self, stopping: threading.Event) -> None:
@@ -71,14 +75,14 @@ class Agent:
 
     def _require_safety(self, admin: Admin) -> None:
         try:
-            reasons = persist(lambda: [] if self._do_all_stop() else reasons_to_wait(admin, self._node), OUTAGE_S)
+            reasons = persist(lambda: [] if self._is_cluster_stopping() else reasons_to_wait(admin, self._node), OUTAGE_S)
         except FAILURES as error:
             logger.warning("node %d cannot be drained: %s", self._node, error)
             return
         if reasons:
             raise ChartError("; ".join(reasons))
 
-    def _do_all_stop(self) -> bool:
+    def _is_cluster_stopping(self) -> bool:
         """Return whether the whole cluster is stopping, because it was uninstalled or scaled to zero."""
         try:
             nodes = self._kubernetes.stateful_set()
@@ -90,7 +94,7 @@ class Agent:
 def reasons_to_wait(admin: Admin, node: int) -> list[str]:
     """Drain the node unless it is down, and return what it should wait for. Raises AdminError."""
     state = read_state(admin)
-    if not any(one.id == node and one.state in ("up", "no answer") for one in state.summary.nodes):
+    if not any(member.id == node and member.state in ("up", "no answer") for member in state.summary.nodes):
         return []
     admin.nodes.drain(node)
     summary = state.summary

@@ -58,7 +58,9 @@ class Kubernetes:
     """A client for the Kubernetes resources of one release. Each method raises ChartError."""
 
     def __init__(self, release: Release, send: Send, token: str = "") -> None:
-        self._release, self._send, self._token = release, send, token
+        self._release = release
+        self._send = send
+        self._token = token
         self._core = f"/api/v1/namespaces/{release.namespace}"
         self._labels = {"app.kubernetes.io/name": "quorumlog", "quorumlog/cluster": release.name}
 
@@ -68,17 +70,17 @@ class Kubernetes:
         return Kubernetes(self._release, self._send, granted["status"]["token"])
 
     def secret(self, name: str) -> dict[str, str] | None:
-        if (found := self._request("GET", f"{self._core}/secrets/{name}")) is None:
+        if (resource := self._request("GET", f"{self._core}/secrets/{name}")) is None:
             return None
-        return {key: base64.b64decode(value).decode(errors="replace") for key, value in found.get("data", {}).items()}
+        return {key: base64.b64decode(value).decode(errors="replace") for key, value in resource.get("data", {}).items()}
 
     def values(self, name: str, *keys: str) -> list[str]:
         """Return the values of these keys in a Secret. Raises ChartError if the Secret or a value is missing."""
-        if (found := self.secret(name)) is None:
+        if (secret := self.secret(name)) is None:
             raise ChartError(f"the Secret {name} does not exist")
-        if missing := [key for key in keys if not found.get(key)]:
+        if missing := [key for key in keys if not secret.get(key)]:
             raise ChartError(f"the Secret {name} has no {missing[0]}")
-        return [found[key] for key in keys]
+        return [secret[key] for key in keys]
 
     def password(self, ending: str) -> str:
         [password] = self.values(self._release.secret(ending), "password")
@@ -99,14 +101,16 @@ class Kubernetes:
         self._request("DELETE", f"{self._core}/secrets/{name}")
 
     def stateful_set(self) -> StatefulSet | None:
-        found = self._request("GET", f"/apis/apps/v1/namespaces/{self._release.namespace}/statefulsets/{self._release.name}")
-        if found is None or "deletionTimestamp" in found["metadata"]:
+        resource = self._request("GET", f"/apis/apps/v1/namespaces/{self._release.namespace}/statefulsets/{self._release.name}")
+        if resource is None or "deletionTimestamp" in resource["metadata"]:
             return None
-        replicas, status = found["spec"]["replicas"], found["status"]
+        replicas = resource["spec"]["replicas"]
+        status = resource["status"]
         counts = {status.get(name, 0) for name in ("replicas", "readyReplicas", "updatedReplicas")}
-        is_current = status.get("observedGeneration") == found["metadata"]["generation"]
-        notes = found["metadata"].get("annotations", {})
-        declared, fixed = int(notes.get("quorumlog/replicas", replicas)), json.loads(notes.get("quorumlog/fixed", "{}"))
+        is_current = status.get("observedGeneration") == resource["metadata"]["generation"]
+        annotations = resource["metadata"].get("annotations", {})
+        declared = int(annotations.get("quorumlog/replicas", replicas))
+        fixed = json.loads(annotations.get("quorumlog/fixed", "{}"))
         is_updating = status.get("currentRevision") != status.get("updateRevision")
         return StatefulSet(
             replicas, declared, status.get("readyReplicas", 0), is_current and counts == {replicas}, is_updating, fixed
@@ -114,12 +118,12 @@ class Kubernetes:
 
     def has_volumes(self) -> bool:
         path = f"{self._core}/persistentvolumeclaims?labelSelector=quorumlog/cluster%3D{self._release.name}"
-        return any("deletionTimestamp" not in one["metadata"] for one in self._request("GET", path)["items"])
+        return any("deletionTimestamp" not in claim["metadata"] for claim in self._request("GET", path)["items"])
 
     def machine_label(self, machine: str, label: str) -> str:
         """Return the value of a label of a Kubernetes node, or "" if there is none."""
-        found = self._request("GET", f"/api/v1/nodes/{machine}")
-        return str(found["metadata"].get("labels", {}).get(label, "")) if found else ""
+        resource = self._request("GET", f"/api/v1/nodes/{machine}")
+        return str(resource["metadata"].get("labels", {}).get(label, "")) if resource else ""
 
     def _request(self, method: str, path: str, body: object = None) -> Any:
         """Send a request and return its parsed JSON response, or None if there is nothing to read or to delete."""

@@ -14,7 +14,8 @@ def check(kubernetes: Kubernetes, release: Release, goal: Goal) -> None:
         if applied and applied["template"] != goal.template and not goal.forced:
             _check_restart(nodes)
     elif applied and kubernetes.has_volumes():
-        replicas, cluster_id = int(applied["replicas"]), applied["clusterId"]
+        replicas = int(applied["replicas"])
+        cluster_id = applied["clusterId"]
         if replicas > goal.replicas or cluster_id != release.cluster_id:
             raise ChartError(
                 f"the volumes belong to a cluster with replicas={replicas} and clusterId={cluster_id}: begin with these"

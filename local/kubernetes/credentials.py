@@ -64,13 +64,13 @@ def issue_certificates(kubernetes: Kubernetes, release: Release, goal: Goal, now
         ca = _load_ca(kubernetes, release, directory)
         for wanted in goal.certificates:
             digest = hashlib.sha256(msgspec.json.encode([wanted, goal.days, ca])).hexdigest()
-            held = kubernetes.secret(wanted.secret)
-            if held and held.get("digest") == digest and _expiry(held["tls.crt"]) - now > life / 3:
+            existing = kubernetes.secret(wanted.secret)
+            if existing and existing.get("digest") == digest and _expiry(existing["tls.crt"]) - now > life / 3:
                 continue
             spec = node_pair(release.cluster_id, wanted.node, wanted.hosts) if wanted.node else listener_pair(wanted.hosts)
             _, pair = make_certificates(directory, cluster_id=release.cluster_id, specs=[spec], life=life)
             values = _values_of(pair) | {"ca.crt": ca, "digest": digest}
-            kubernetes.write_secret(wanted.secret, "certificate", values, replace=held is not None)
+            kubernetes.write_secret(wanted.secret, "certificate", values, replace=existing is not None)
             logger.info("issued the certificate %s for %d days", wanted.secret, goal.days)
 
 

@@ -33,10 +33,10 @@ def vacate(admin: Admin, replicas: int) -> list[int]:
     if leaving and (shrinking := evacuation.shrinking_topics(admin, state, leaving[0])):
         logger.warning("these topics of tenants lose replicas, because too few nodes remain: %s", some_of(shrinking))
     for node in leaving:
-        held = state.node(node).replicas
-        logger.info("node %d has %s to move", node, counted(held, "replica"))
+        replica_count = state.node(node).replicas
+        logger.info("node %d has %s to move", node, counted(replica_count, "replica"))
         read = partial(evacuation.read_evacuation, admin, node)
-        evacuation.wait_until_empty(partial(persist, read, OUTAGE_S), node, held, LOG)
+        evacuation.wait_until_empty(partial(persist, read, OUTAGE_S), node, replica_count, LOG)
     while (node_id := next_voter_change(voters := admin.quorum.voters(), replicas)) is not None:
         logger.info("node %d %s", node_id, "loses its vote" if node_id in voters else "gets a vote")
         (admin.quorum.remove if node_id in voters else admin.quorum.add)(node_id)
@@ -51,7 +51,8 @@ def next_voter_change(voters: Collection[int], replicas: int) -> int | None:
     The highest voter goes last, so that an interrupted change is recognized and continued. For example, with the voters
     {1, 2, 5} and 3 replicas, node 3 is added, and then node 5 is removed.
     """
-    staying, leaving = sorted(one for one in voters if one <= replicas), sorted(one for one in voters if one > replicas)
+    staying = sorted(voter for voter in voters if voter <= replicas)
+    leaving = sorted(voter for voter in voters if voter > replicas)
     if not leaving:
         return None
     count = min(len(voters), replicas)

@@ -19,7 +19,7 @@ MEMORY_DIVISORS = {  # the part of the container's memory that each setting may 
 
 def node_settings(release: Release, node: int, shared: Shared, *, rack: str, memory_bytes: int, has_ipv6: bool) -> dict[str, str]:
     """Return all settings of a pod's node: its rack, limits that fit its memory, the user's settings and the chart's."""
-    settings = _chosen(release) | _fixed(release, node, shared, "[::]" if has_ipv6 else "0.0.0.0")
+    settings = _user_settings(release) | _chart_settings(release, node, shared, "[::]" if has_ipv6 else "0.0.0.0")
     config = _config(settings)
     limits = {name: str(min(getattr(config, name), memory_bytes // divisor)) for name, divisor in MEMORY_DIVISORS.items()}
     return {"rack": rack} | limits | settings
@@ -27,10 +27,10 @@ def node_settings(release: Release, node: int, shared: Shared, *, rack: str, mem
 
 def check_settings(release: Release) -> None:
     """Validate the release's node settings before any node is restarted. Raises ChartError if a node would not start."""
-    fixed = _fixed(release, 1, Shared(), "0.0.0.0")
+    fixed = _chart_settings(release, 1, Shared(), "0.0.0.0")
     if taken := sorted(fixed.keys() & release.settings.keys()):
         raise ChartError(f"settings: the chart sets {', '.join(taken)}")
-    if "SCRAM-SHA-512" not in _config(_chosen(release) | fixed).sasl_mechanism_names:
+    if "SCRAM-SHA-512" not in _config(_user_settings(release) | fixed).sasl_mechanism_names:
         raise ChartError("settings: sasl_mechanisms lacks SCRAM-SHA-512, with which the chart logs in")
 
 
@@ -41,13 +41,13 @@ def _config(settings: dict[str, str]) -> NodeConfig:
         raise ChartError(f"settings: {error}") from error
 
 
-def _chosen(release: Release) -> dict[str, str]:
+def _user_settings(release: Release) -> dict[str, str]:
     """Return the user's settings as strings, with the admin user added to `super_users`."""
     chosen = {name: str(value).lower() if isinstance(value, bool) else str(value) for name, value in release.settings.items()}
     return chosen | {"super_users": ";".join(filter(None, (f"User:{ADMIN}", chosen.get("super_users"))))}
 
 
-def _fixed(release: Release, node: int, shared: Shared, any_address: str) -> dict[str, str]:
+def _chart_settings(release: Release, node: int, shared: Shared, any_address: str) -> dict[str, str]:
     """Return the settings that the chart sets for a node, and that the user may not override."""
     listeners = [("INTERNAL", KAFKA_PORT, f"{release.host(node)}:{KAFKA_PORT}")]
     if release.external:

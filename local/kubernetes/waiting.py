@@ -21,7 +21,8 @@ def persist(step: Callable[[], T], timeout_s: float) -> T:
 
     Logs each new error, and raises the last one at the timeout.
     """
-    deadline, logged = time.monotonic() + timeout_s, ""
+    deadline = time.monotonic() + timeout_s
+    logged = ""
     while True:
         try:
             return step()
