@@ -34,7 +34,7 @@ class MemoryNode:
 
 
 class Selection(TypedDict, total=False):
-    """The requests that meet a fault: the next `times` (1; None for all) for this topic, at this node, of this client."""
+    """The options that select the requests for a fault: the next `times` (default 1; None for all) that match the rest."""
 
     times: int | None
     topic: str
@@ -63,7 +63,9 @@ class Cluster(Controls):
         object_store: MemoryObjects | None = None,
         restore_from: MemoryObjects | None = None,
     ) -> None:
-        """`settings` go to every node; in them, `{node_id}` is its id. Without `base_port`, the system chooses the ports.
+        """Describe the cluster, which starts in the `with` block.
+
+        `settings` apply to every node; in them, `{node_id}` is its id. Without `base_port`, the system chooses the ports.
 
         The ports are on `listen_host` (IPv4), and have no authentication. Clients are sent to `advertised_host`. Its default
         is `listen_host`, or 127.0.0.1 if that is 0.0.0.0.
@@ -127,7 +129,7 @@ class Cluster(Controls):
         return machines.call(lambda: {node_id: machine.state for node_id, machine in machines.all.items()})
 
     def log(self, node_id: int) -> str:
-        """The last 10,000 lines that a node has logged, over all its starts."""
+        """Return the last 10,000 lines that a node has logged, over all its starts."""
         return "\n".join(self._machines.call(self._machine(node_id).log.copy))
 
     # --- nodes

@@ -1,4 +1,4 @@
-"""The response with an injected error, for each API. The code stands where clients expect it: with each partition or item."""
+"""Builds each API's response with an injected error. The code is where clients expect it: with each partition or item."""
 
 from collections.abc import Awaitable
 from dataclasses import replace
@@ -23,7 +23,7 @@ OF_FETCH_SESSIONS = (ErrorCode.fetch_session_id_not_found, ErrorCode.invalid_fet
 
 
 def concerns(api: AnyApi, image: Image, message: Any, topic: str | None) -> bool:
-    """Whether the request is about this topic. Without one: whether its response has a place for an error."""
+    """Return whether a request is about `topic`, or, if that is None, whether its response can carry an error."""
     if api.name not in BY_TOPIC:
         return True
     if message.topics is None:  # the metadata of all
@@ -32,6 +32,7 @@ def concerns(api: AnyApi, image: Image, message: Any, topic: str | None) -> bool
 
 
 async def handled(api: AnyApi, services: Services, call: Call[Any]) -> Any:
+    """Run the API's normal handler, and return its response."""
     result = api.handle(services, call)
     return await result if isinstance(result, Awaitable) else result
 
@@ -39,7 +40,10 @@ async def handled(api: AnyApi, services: Services, call: Call[Any]) -> Any:
 async def failed(
     api: AnyApi, services: Services, call: Call[Any], code: ErrorCode, *, topic: str | None, takes_effect: bool
 ) -> Any:
-    """With a topic, the other topics of the request are handled as usual. With `takes_effect`, the failed part is, too."""
+    """Return a response with the error `code` for the request, or only for `topic`.
+
+    The other topics are handled as usual. With `takes_effect`, the failed part is carried out, too.
+    """
     if api.name == "metadata":  # clients need the brokers in any case
         body = await handled(api, services, call)
         error = {"error_code": code, "partitions": ()}
@@ -56,13 +60,14 @@ async def failed(
 
 
 def _note_refused(call: Call[Any]) -> None:
-    """The batches that the producer has sent behind these are treated as after a real refusal."""
+    """Record the request's batches as refused, so that the producer's later batches are treated as after a real refusal."""
     for topic in call.message.topics:
         for one in topic.partitions:
             call.client.unacknowledged.on_batch((topic.name or topic.topic_id, one.index), one.records)
 
 
 def _divided(call: Call[Any], image: Image, topic: str | None) -> tuple[Call[Any], Call[Any] | None]:
+    """Split a request into the part for `topic` and the rest, which is None if it is empty."""
     if topic is None:
         return call, None
     chosen = replace(call.message, topics=tuple(one for one in call.message.topics if _name_of(one, image) == topic))
@@ -71,7 +76,7 @@ def _divided(call: Call[Any], image: Image, topic: str | None) -> tuple[Call[Any
 
 
 def _name_of(topic: Any, image: Image) -> str | None:
-    """Newer versions have the id instead."""
+    """Return the name of a topic in a request. Newer versions of a request have the topic's id instead."""
     return image.topic_names.get(getattr(topic, "topic_id", NO_TOPIC_ID)) or getattr(topic, "name", None)
 
 

@@ -46,7 +46,7 @@ class Drop:
 
 @dataclass(eq=False, slots=True)
 class Injection:
-    """A fault that waits for requests. `count` is the number of requests that have met it. Any thread may use it."""
+    """A fault to apply to matching requests. `count` is the number of requests affected so far. Any thread may use it."""
 
     api: str
     effect: Fail | Delay | Drop
@@ -70,7 +70,7 @@ class Injection:
         return not self._is_cancelled and self.count != self.times
 
     def cancel(self) -> None:
-        """Spare all further requests."""
+        """Stop applying the fault to further requests."""
         self._is_cancelled = True
 
     def wait(self, timeout_s: float = 30.0) -> None:
@@ -93,6 +93,7 @@ class Injector:
         self._close_after = close_after
 
     def surround(self, api: AnyApi) -> AnyApi:
+        """Return the API with its handler wrapped, so that injected faults apply to its requests."""
         return replace(api, handle=partial(self._handle, api))
 
     def _handle(self, api: AnyApi, services: Services, call: Call[Any]) -> Any:
@@ -133,12 +134,12 @@ class Injector:
 
 
 def error_named(name: str) -> ErrorCode:
-    """By its name in Kafka's protocol guide. Raises LocalClusterError."""
+    """Return the error code with this name in Kafka's protocol guide. Raises LocalClusterError."""
     return _named("error", name, {code.name.upper(): code for code in ErrorCode if code is not ErrorCode.none})
 
 
 def _named(kind: str, name: str, known: Mapping[str, T]) -> T:
-    """Capitals and underscores make no difference."""
+    """Look up a name, ignoring case and underscores. Raises LocalClusterError that suggests similar names."""
     titles = {title.replace("_", "").lower(): title for title in known}
     plain = name.replace("_", "").lower()
     if plain not in titles:

@@ -23,7 +23,7 @@ class Links:
         self.blocked: set[Channel] = set()
 
     def is_silent(self, one: Party, other: Party) -> bool:
-        """In at least one direction."""
+        """Return whether the link between two parties is disconnected in at least one direction."""
         return (one, other) in self.disconnected or (other, one) in self.disconnected
 
     def repair(self) -> None:
@@ -34,7 +34,10 @@ class Links:
 
 
 class Channel:
-    """One direction of one connection. The connection owns it, and limits what it sends."""
+    """An ordered message queue for one direction of a connection, which applies the faults of its link.
+
+    The connection owns it, and limits what it sends.
+    """
 
     def __init__(self, links: Links, link: Link) -> None:
         self._links = links
@@ -54,7 +57,7 @@ class Channel:
             self.deliver()
 
     def deliver(self) -> None:
-        """Everything that is due."""
+        """Deliver the queued messages that are due, and set a timer for the next one, unless the link is disconnected."""
         if self._timer is not None:
             self._timer.cancel()
         while self._under_way and self.is_connected:
@@ -66,6 +69,6 @@ class Channel:
         (self._links.blocked.add if self._under_way else self._links.blocked.discard)(self)
 
     def clear(self) -> None:
-        """Lose what is under way."""
+        """Discard all messages in flight."""
         self._under_way.clear()
         self.deliver()

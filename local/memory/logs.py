@@ -17,7 +17,7 @@ _former_levels: dict[logging.Logger, int] = {}
 
 @contextmanager
 def diverted_logs() -> Iterator[None]:
-    """Within the block, lines of a node go to its process. After the block of the last cluster, the loggers are as before."""
+    """Send each node's log lines to its own log within the block. After the last cluster's block, the loggers are restored."""
     _count(+1)
     try:
         yield
@@ -51,7 +51,7 @@ def _restore() -> None:
 
 
 def _take_from_node(record: logging.LogRecord) -> bool:
-    """A filter: only lines that are not from a node pass."""
+    """Write a node's log record to that node's log. As a filter, return True only for records that are not from a node."""
     process = PROCESS.get()
     if process is not None and not process.is_dead:
         process.write_log(FORMAT.format(record))

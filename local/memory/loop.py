@@ -25,7 +25,10 @@ PROCESS: ContextVar["Process | None"] = ContextVar("process", default=None)
 
 
 class Process:
-    """One run of a node, from its start to `kill`. Owned by its machine."""
+    """A simulated process: the tasks, timers and callbacks of one run of a node, which pause or die together.
+
+    Its machine owns it.
+    """
 
     def __init__(self, write_log: Callable[[str], None]) -> None:
         self.write_log = write_log
@@ -47,6 +50,7 @@ class Process:
         self._loop.call_soon(function, *arguments, context=self._context.copy())
 
     def adopt(self, task: asyncio.Task[Any]) -> None:
+        """Make a task part of this process, so that it is cancelled when the process is killed."""
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard, context=Context())
         if self.is_dead:
@@ -77,7 +81,7 @@ class Process:
                 self.run(self._loop.call_exception_handler, {"message": "a callback failed", "exception": error})
 
     def _cancel(self, task: asyncio.Task[Any]) -> None:
-        """In each turn of the loop, because a task may wait for something else when it is cancelled."""
+        """Cancel a task in each iteration of the loop until it ends, because a cancelled task may wait for something else."""
         if task.cancel():
             self._loop.call_soon(self._cancel, task)
         elif not task.cancelled():
@@ -110,7 +114,10 @@ class _Time(Selector):
         self.hurries = 0
 
     def now(self) -> float:
-        """Time in which the thread could not run hardly counts: a busy machine or a debugger must not cause a failover."""
+        """Return the loop's time in seconds.
+
+        Time in which the thread could not run hardly counts: a busy machine or a debugger must not cause a failover.
+        """
         before, self._read_at = self._read_at, monotonic()
         self.seconds += min(self._read_at - before, 2 * STEP_MAX_S)
         return self.seconds
@@ -124,7 +131,7 @@ class _Time(Selector):
 
 
 class SharedLoop(asyncio.SelectorEventLoop):
-    """Its creator runs and closes it."""
+    """The event loop of all in-memory nodes, which can pause or kill a node and skip time. Its creator runs and closes it."""
 
     def __init__(self) -> None:
         self._time = _Time()
@@ -136,12 +143,12 @@ class SharedLoop(asyncio.SelectorEventLoop):
         return self._time.now()
 
     def jump(self, seconds: float) -> None:
-        """Let time pass in which nothing runs."""
+        """Move the loop's time forward at once, without running anything in between."""
         self._time.seconds += seconds
 
     @contextmanager
     def hurrying(self) -> Iterator[None]:
-        """Within the block, the loop does not wait: if nothing is ready, it skips the time until the next timer."""
+        """Skip idle time within the block: if nothing is ready, the loop's time jumps to the next timer."""
         self._time.hurries += 1
         try:
             yield
@@ -178,7 +185,7 @@ class SharedLoop(asyncio.SelectorEventLoop):
 
 
 def _new_task(loop: asyncio.AbstractEventLoop, coroutine: Any, /, **options: Any) -> asyncio.Task[Any]:
-    """A task belongs to the process that creates it, also if it is given an empty context."""
+    """Create a task that belongs to the current `Process`, even if it is given an empty context."""
     process, context = PROCESS.get(), options.get("context")
     if context is not None and PROCESS not in context:
         context.run(PROCESS.set, process)

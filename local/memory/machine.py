@@ -51,7 +51,10 @@ class Surroundings:
 
 
 class Machine:
-    """Owned by the cluster, and used on its loop only. Its methods raise LocalClusterError if the node is in the wrong state."""
+    """A simulated machine that runs one node, and keeps its data, ports and log across restarts.
+
+    It is used only on the cluster's loop. Its methods raise LocalClusterError if the node is in the wrong state.
+    """
 
     def __init__(self, config: NodeConfig, around: Surroundings, *, kafka: Port, http: Port) -> None:
         self.node_id = config.node_id
@@ -70,7 +73,7 @@ class Machine:
         format_quorum(store, cluster_id=config.cluster_id, node_id=self.node_id, storage_id=str(uuid.uuid4()), voters=voters)
 
     async def restore(self, old: MemoryObjects, nodes: Sequence[NodeId]) -> None:
-        """In place of `format`, as `quorumlog restore` does."""
+        """Restore the node's data from the object store `old`, as `quorumlog restore` does. It replaces `format`."""
         from quorumlog.node.recovery.plan import Refused
         from quorumlog.node.recovery.restoration import Choice, Restoration
 
@@ -88,7 +91,7 @@ class Machine:
 
     @property
     def state(self) -> str:
-        """`ready`, `running` (not ready), `paused` or `stopped`."""
+        """The node's state: `ready`, `running` (not ready), `paused` or `stopped`."""
         if self._process is None:
             return "stopped"
         if self._process.is_paused:
@@ -128,7 +131,7 @@ class Machine:
         self._note("resume")
 
     def notify(self, call: Callable[[Node], object]) -> None:
-        """Make the call in the node's process, if there is one. An error ends the node, as one of its own tasks would."""
+        """Schedule `call` with the node in its process, if it is up. An error ends the node, as one in its own tasks would."""
 
         async def make_call(node: Node) -> None:
             call(node)
@@ -138,7 +141,7 @@ class Machine:
             process.run(self._tasks_of(process).spawn, make_call(self.node), "call of the test")
 
     async def exchange(self, frame: bytes, timeout_s: float) -> bytes:
-        """The response to a Kafka request. Faults of clients do not apply to it. Raises OSError."""
+        """Send a Kafka request directly to the node, bypassing injected faults, and return the response. Raises OSError."""
         if self.node is None:
             raise ConnectionRefusedError(f"node {self.node_id} is {self.state}")
         process, response = self._running(), bytearray()

@@ -48,7 +48,7 @@ class Plan:
 
 
 class Machines:
-    """Lives within `running_machines`. Other threads use it through `run` and `call` only."""
+    """All in-memory machines of a cluster. `running_machines` owns it. Other threads use it only through `run` and `call`."""
 
     def __init__(self, loop: SharedLoop, plan: Plan) -> None:
         self.all: dict[int, Machine] = {}
@@ -60,11 +60,11 @@ class Machines:
         self._ports: list[Port] = []
 
     def run(self, work: Coroutine[Any, Any, T]) -> T:
-        """From another thread: the result of `work` on the loop."""
+        """Run a coroutine on the cluster's loop from another thread, and return its result."""
         return asyncio.run_coroutine_threadsafe(work, self._loop).result(CALL_TIMEOUT_S)
 
     def call(self, function: Callable[[], T]) -> T:
-        """From another thread: the result of `function` on the loop."""
+        """Call a function on the cluster's loop from another thread, and return its result."""
 
         async def work() -> T:
             return function()
@@ -72,7 +72,10 @@ class Machines:
         return self.run(work())
 
     async def start(self) -> None:
-        """Return when all nodes are ready. No client is connected yet, so the time of the first election is skipped."""
+        """Create and start all nodes, and wait until they are ready.
+
+        No client is connected yet, so the time of the first election is skipped.
+        """
         base_port = self._plan.base_port
         for node_id in range(1, self._plan.count + 1):
             numbers = (base_port + node_id - 1, base_port + node_id - 1 + HTTP_PORT_OFFSET) if base_port else (0, 0)
@@ -88,7 +91,10 @@ class Machines:
         await self._all_ready()
 
     async def advertise(self, addresses: Sequence[str]) -> None:
-        """A node registers its address when it starts. If an address is refused, nothing changes."""
+        """Restart all nodes with new advertised addresses, which they register at the start.
+
+        If an address is refused, nothing changes.
+        """
         configs = {
             machine: self._config(machine.node_id, address, kafka=machine.kafka, http=machine.http)
             for machine, address in zip(self.all.values(), addresses, strict=True)
@@ -110,7 +116,7 @@ class Machines:
                 await sleep(CHECK_S)
 
     async def advance(self, seconds: float) -> None:
-        """Most of a long time passes in one jump. In its last seconds the nodes run, and act on the timeouts."""
+        """Advance the time of all nodes. Most of it passes in one jump; in the last seconds the nodes run, and act on timeouts."""
         for machine in self.all.values():
             machine.clock.ahead_s += seconds
         self._loop.jump(max(0.0, seconds - RECOVERY_S))
@@ -143,7 +149,7 @@ class Machines:
             machine.notify(lambda node: node.space.check())
 
     def available(self) -> list[int]:
-        """The nodes that run and are not isolated; the one with the newest metadata first."""
+        """Return the ids of the nodes that run and are not isolated, starting with the one that has the newest metadata."""
         found = [one for one in self.all.values() if one.state in ("ready", "running") and not self._is_isolated(one.node_id)]
         return [one.node_id for one in sorted(found, key=lambda one: -one.node.cluster.image.index if one.node else 0)]
 
@@ -185,7 +191,7 @@ class Machines:
             raise LocalClusterError(str(error)) from None
 
     def _sees_all(self, machine: Machine) -> bool:
-        """Whether the node is ready, and would give a client the present addresses of all nodes."""
+        """Return whether the node is ready, and would give a client the current addresses of all nodes."""
         if machine.node is None or machine.state != "ready":
             return False
         image = machine.node.cluster.image
@@ -199,7 +205,10 @@ class Machines:
 
 @contextmanager
 def running_machines(plan: Plan) -> Iterator[Machines]:
-    """Ready nodes on a thread of their own. Raises LocalClusterError if they do not start, and at the end if one had a bug."""
+    """Run the planned nodes on their own thread, and yield them when they are ready.
+
+    Raises LocalClusterError if they do not start, and at the end if one had a bug.
+    """
     with ExitStack() as stack:
         stack.enter_context(diverted_logs())
         loop = SharedLoop()
@@ -223,7 +232,7 @@ def running_machines(plan: Plan) -> Iterator[Machines]:
 
 
 def _log_error(_loop: asyncio.AbstractEventLoop, details: dict[str, Any]) -> None:
-    """A killed node leaves futures behind that failed because its disk and its network were taken away."""
+    """Log an unhandled error of the loop, except for futures that failed because their node was killed."""
     error = details.get("exception")
     if not ("future" in details and isinstance(error, StorageError | PeerGone | asyncio.CancelledError)):
         logger.error("%s", details["message"], exc_info=error)

@@ -30,7 +30,7 @@ from quorumlog.host.sleep import sleep
 
 @dataclass(frozen=True, slots=True)
 class ObjectFaults:
-    """How a store misbehaves. A share is the probability for each call, from 0 to 1."""
+    """The faults that an in-memory object store simulates. A share is the probability for each call, from 0 to 1."""
 
     delay_s: float = 0.0  # of every call
     jitter_s: float = 0.0  # at most so much more
@@ -47,7 +47,10 @@ class ObjectFaults:
 
 
 class MemoryObjects:
-    """Implements `ObjectStore`. It outlives the nodes that share it, so `close` does nothing. Assign `faults` at any time."""
+    """An in-memory `ObjectStore` with injectable faults.
+
+    It outlives the nodes that share it, so `close` does nothing. Assign `faults` at any time.
+    """
 
     def __init__(
         self,
@@ -83,7 +86,10 @@ class MemoryObjects:
         await self._change("put", check_key(key), write)
 
     async def put_verified(self, key: str, data: Buffer) -> None:
-        """One request, as with a checksum. A damaged object stays, as in a store that is read back."""
+        """Store an object and verify it, in one request as with a checksum.
+
+        A damaged object stays, as in a store that is read back.
+        """
         await self.put(key, data)
         check_upload(f"{self.url}/{key}", data, [self.objects.get(key, b"")])
 
@@ -112,7 +118,7 @@ class MemoryObjects:
         await self._change("delete", check_key(key), lambda: self._remove(key))
 
     async def delete_many(self, keys: Sequence[str]) -> None:
-        """One request for each key, so a failure can leave any of them."""
+        """Delete the objects with one request each, so a failure can leave any of them."""
         for error in await asyncio.gather(*map(self.delete, check_keys(keys)), return_exceptions=True):
             if error is not None:
                 raise error
@@ -195,7 +201,10 @@ class MemoryObjects:
 
 
 class _Pages(AsyncIterator[Sequence[ObjectInfo]]):
-    """This is a class because a generator that is left half way would be closed by the garbage collector, at no certain time."""
+    """An iterator over the pages of a listing.
+
+    It is not a generator, because the garbage collector would close an abandoned one at an unpredictable time.
+    """
 
     def __init__(self, store: MemoryObjects, folder: str, after: str) -> None:
         self._store, self._folder, self._after = store, folder, after

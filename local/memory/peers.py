@@ -23,7 +23,10 @@ KEEPALIVE_S = 1.5  # as between node processes: a stream ends if two checks in a
 
 
 class MemoryPeers:
-    """Implements `Peers` for one process of a node. From `start` to `close` it is in `listening`, which all nodes share."""
+    """An in-memory implementation of `Peers` for one run of a node.
+
+    From `start` to `close` it is in `listening`, which all nodes share.
+    """
 
     def __init__(
         self, node_id: NodeId, process: Process, tasks: Tasks, links: Links, listening: "dict[NodeId, MemoryPeers]"
@@ -52,7 +55,7 @@ class MemoryPeers:
         self._services[f"call {method}"] = partial(_answer, handler)
 
     def set_address(self, node_id: NodeId, host: str, port: int) -> None:
-        """These nodes find each other by their ids."""
+        """Ignore the address, because in-memory nodes find each other by their ids."""
 
     async def connect(self, node_id: NodeId, service: str, timeout_s: float) -> PeerStream:
         async with self._opening(node_id, service, timeout_s) as stream:
@@ -72,7 +75,7 @@ class MemoryPeers:
 
     @asynccontextmanager
     async def _opening(self, node_id: NodeId, service: str, timeout_s: float) -> AsyncIterator["_Stream"]:
-        """A new stream, which ends if the block fails. The other node accepts it with an empty message."""
+        """Open a stream to a node's service, and end it if the block fails. The other node accepts it with an empty message."""
         await sleep(0)  # a refusal takes a turn of the loop, too
         if self._process.is_dead:
             raise PeerGone(f"node {self._node_id} ended")
@@ -112,7 +115,7 @@ class MemoryPeers:
 
 
 class _Stream:
-    """Implements `PeerStream` for one side of a connection."""
+    """One side of an in-memory connection between two nodes. Implements `PeerStream`."""
 
     other: "_Stream"
 
@@ -126,7 +129,7 @@ class _Stream:
         self._open_streams: set[_Stream] = set()
 
     def join(self, open_streams: "set[_Stream]") -> None:
-        """Be a member of the set until the end."""
+        """Add this stream to `open_streams` until it ends."""
         self._open_streams = open_streams
         open_streams.add(self)
 
@@ -152,14 +155,14 @@ class _Stream:
         self.end("it was closed")
 
     def end(self, reason: str) -> None:
-        """The other side sees the end after the messages that are under way."""
+        """Close the stream in order: the other side sees the end after the messages in flight."""
         self._arrived.clear()
         if not self._end_reason:
             self._on_end(reason)
             self.channel.send(partial(self.other._on_end, reason))
 
     def abort(self, reason: str) -> None:
-        """Both sides see the end at once."""
+        """End the stream on both sides at once, and discard the messages in flight."""
         for side in (self, self.other):
             side.channel.clear()
             side._on_end(reason)
@@ -175,7 +178,7 @@ class _Stream:
         self._changed.set()
 
     async def _wait(self) -> None:
-        """Until something has changed. Raises PeerGone if the stream has ended."""
+        """Wait until the stream's state changes. Raises PeerGone if the stream has ended."""
         if self._end_reason:
             raise PeerGone(f"the stream with node {self.node_id} ended: {self._end_reason}")
         self._changed.clear()

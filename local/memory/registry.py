@@ -15,7 +15,10 @@ from quorumlog.node.node import Node
 
 
 def registry_protocol(node: Node, logger: logging.Logger) -> asyncio.Protocol:
-    """For one connection. Unlike the listener of a node process, it does not configure the logging of the process."""
+    """Return an HTTP protocol that serves a node's schema registry on one connection.
+
+    Unlike the listener of a node process, it does not configure the logging of the process.
+    """
     services = node.services
     schemas = SchemaRoutes(
         node.schemas.serve,

@@ -39,7 +39,10 @@ SHUTDOWN_CHECK_S = 0.05
 
 @contextmanager
 def serving_faults(cluster: Cluster, port: int, host: str = HOST) -> Iterator[str]:
-    """The URL of a server that has no authentication. Raises LocalClusterError if the port is in use."""
+    """Serve the cluster's methods over HTTP without authentication, and yield the URL.
+
+    Raises LocalClusterError if the port is in use.
+    """
     try:
         server = _Server((host, port), partial(_Handler, cluster))
     except OSError as error:
@@ -54,7 +57,10 @@ def serving_faults(cluster: Cluster, port: int, host: str = HOST) -> Iterator[st
 
 class _Server(ThreadingHTTPServer):
     def server_bind(self) -> None:
-        """The inherited method looks up the host's name, which can take 35 s on macOS. On Windows it binds a port in use."""
+        """Bind the socket without the inherited method.
+
+        That looks up the host's name, which can take 35 s on macOS, and on Windows it binds a port that is in use.
+        """
         self.socket.close()
         self.socket = bound_socket(str(self.server_address[0]), self.server_address[1])
         self.server_name, self.server_port = self.server_address = self.socket.getsockname()
@@ -107,7 +113,7 @@ class _Handler(BaseHTTPRequestHandler):
 
 
 def description() -> dict[str, Any]:
-    """In the format OpenAPI 3.1."""
+    """Return the OpenAPI 3.1 description of the cluster's methods."""
     info = {"title": "Faults of a quorumlog cluster in memory", "version": version("quorumlog")}
     return {"openapi": "3.1.0", "info": info, "paths": {f"/{method}": {"post": _operation(method)} for method in METHODS}}
 
@@ -127,7 +133,7 @@ def _operation(method: str) -> dict[str, Any]:
 
 @cache
 def _arguments_of(method: str) -> dict[str, Any]:
-    """As a JSON Schema."""
+    """Return the JSON Schema for the arguments of a `Cluster` method."""
     _self, *parameters = inspect.signature(getattr(Cluster, method)).parameters.values()
     named = [one for one in parameters if one.kind is not one.VAR_KEYWORD]
     keywords = get_type_hints(Queues.create if method == "create_queue" else Selection) if named != parameters else {}

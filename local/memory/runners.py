@@ -15,7 +15,7 @@ ROUND_INTERVAL_S = 0.05
 
 
 class LoopClock:
-    """Implements `Clock` with the time of the loop, and a wall clock that can be set."""
+    """A `Clock` that uses the event loop's time, and has a wall clock that a test can shift."""
 
     def __init__(self) -> None:
         self._loop = asyncio.get_running_loop()
@@ -29,7 +29,7 @@ class LoopClock:
 
 
 class LoopWorker:
-    """Implements `Worker`. Each piece of work waits for `delay_s()`, which may change during the wait."""
+    """A `Worker` that runs its work on the event loop, after `delay_s()` seconds. The delay may change during the wait."""
 
     def __init__(self, delay_s: Callable[[], float] = lambda: 0.0) -> None:
         self._delay_s = delay_s
@@ -43,7 +43,7 @@ class LoopWorker:
         return work()
 
     def close(self) -> None:
-        """It holds nothing."""
+        """Do nothing, because there is no thread to stop."""
 
 
 class LoopQuorum(QuorumDriver):

@@ -29,7 +29,7 @@ class Port:
     """A port of a machine. On Linux it is reserved until `release`: no other program gets it while the node is stopped."""
 
     def __init__(self, host: str, number: int, tasks: Tasks) -> None:
-        """With the number 0, the system chooses one. Raises LocalClusterError if the port is in use."""
+        """Reserve a port; for the number 0, the system chooses one. Raises LocalClusterError if the port is in use."""
         self._tasks = tasks
         self._listener: socket.socket | None = None
         try:
@@ -188,6 +188,7 @@ class Connection(asyncio.Protocol, asyncio.Transport):
             self._socket.write(data)
 
     def _regulate(self) -> None:
+        """Pause or resume reading from the socket, depending on the node's flow control and the unread bytes."""
         if self._wants_to_read and self._unread_bytes < UNREAD_BYTES_MAX:
             self._socket.resume_reading()
         else:
@@ -195,6 +196,6 @@ class Connection(asyncio.Protocol, asyncio.Transport):
 
 
 def _shut_down(one: socket.socket) -> None:
-    """To close a socket is not enough: a process that the test has forked has a copy of it."""
+    """Shut down a socket in both directions. Closing it is not enough, because a process that the test has forked has a copy."""
     with suppress(OSError):  # the client has gone already
         one.shutdown(socket.SHUT_RDWR)

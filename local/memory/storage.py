@@ -47,7 +47,7 @@ class _Access:
 
 
 class MemoryDisk(_Access):
-    """Implements `Disk`."""
+    """An in-memory implementation of `Disk`."""
 
     def open(self, path: str) -> DiskFile:
         directory, name = self._place(path)
@@ -105,7 +105,7 @@ class MemoryDisk(_Access):
         self.sync_all(files, [])
 
     def prefetch(self, path: str, offset: int, size: int) -> None:
-        """All files are in memory."""
+        """Do nothing, because all files are in memory."""
 
     def read_file(self, path: str) -> bytes:
         found = self._find(_names(path))
@@ -140,7 +140,7 @@ class MemoryDisk(_Access):
 
 
 class MemoryFile:
-    """Implements `InPlaceFile`."""
+    """An in-memory implementation of `InPlaceFile`."""
 
     def __init__(self, disk: MemoryDisk, path: str, content: bytearray) -> None:
         self.path = path
@@ -169,13 +169,13 @@ class MemoryFile:
         return True
 
     def forget_cached(self, size: int) -> None:
-        """There is no cache."""
+        """Do nothing, because there is no cache."""
 
     def truncate(self, size: int) -> None:
         del self._writable()[size:]
 
     def close(self) -> None:
-        """It holds no descriptor."""
+        """Do nothing, because there is no file descriptor."""
 
     def _writable(self) -> bytearray:
         self._disk.medium()  # raises StorageError if the process has ended
@@ -183,7 +183,7 @@ class MemoryFile:
 
 
 class MemoryStore(_Access):
-    """Implements `KVStore` for one thread."""
+    """An in-memory implementation of `KVStore`, for one thread."""
 
     def get(self, key: bytes) -> bytes | None:
         return self.medium().values.get(key)
@@ -196,7 +196,7 @@ class MemoryStore(_Access):
                 self._delete(self._between(first, second if operation == "delete_range" else first + b"\0"))
 
     def sync(self) -> None:
-        """Nothing that was written can be lost."""
+        """Do nothing, because writes to this store cannot be lost."""
 
     def scan(self, start: bytes, end: bytes) -> Iterator[tuple[bytes, bytes]]:
         medium = self.medium()
@@ -210,7 +210,7 @@ class MemoryStore(_Access):
         return medium.keys[index], medium.values[medium.keys[index]]
 
     def prefetcher(self, lowest: bytes, highest: bytes) -> None:
-        """All keys are in memory."""
+        """Return None, because all keys are in memory."""
 
     def _put(self, key: bytes, value: bytes) -> None:
         medium = self.medium()
