@@ -111,8 +111,12 @@ class Cluster(Controls):
 
     @property
     def nodes(self) -> list[MemoryNode]:
-        host, machines = self._plan.advertised_host, self._machines.all.values()
-        return [MemoryNode(one.node_id, str(one.config.kafka_address), f"{host}:{one.http.number}") for one in machines]
+        host = self._plan.advertised_host
+        machines = self._machines.all.values()
+        return [
+            MemoryNode(machine.node_id, str(machine.config.kafka_address), f"{host}:{machine.http.number}")
+            for machine in machines
+        ]
 
     def advertise(self, addresses: Sequence[str]) -> None:
         """Send Kafka clients to these addresses, one host:port for each node: the ports that Docker has mapped, or proxies.
@@ -282,7 +286,8 @@ class Cluster(Controls):
 
 
 def _require_threads() -> None:
-    gevent, eventlet = sys.modules.get("gevent.monkey"), sys.modules.get("eventlet.patcher")
+    gevent = sys.modules.get("gevent.monkey")
+    eventlet = sys.modules.get("eventlet.patcher")
     if (gevent and gevent.is_module_patched("threading")) or (eventlet and eventlet.is_monkey_patched("thread")):
         raise LocalClusterError(
             "gevent or eventlet has replaced threads, so nodes in this process would stand still while a Kafka client waits. "

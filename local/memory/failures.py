@@ -28,7 +28,7 @@ def concerns(api: AnyApi, image: Image, message: Any, topic: str | None) -> bool
         return True
     if message.topics is None:  # the metadata of all
         return any(topic in (None, name) for name in image.topics)
-    return any(topic in (None, _name_of(one, image)) for one in message.topics)
+    return any(topic in (None, _name_of(requested, image)) for requested in message.topics)
 
 
 async def handled(api: AnyApi, services: Services, call: Call[Any]) -> Any:
@@ -47,7 +47,9 @@ async def failed(
     if api.name == "metadata":  # clients need the brokers in any case
         body = await handled(api, services, call)
         error = {"error_code": code, "partitions": ()}
-        return body | {"topics": [one | error if topic in (None, one.get("name")) else one for one in body["topics"]]}
+        return body | {
+            "topics": [described | error if topic in (None, described.get("name")) else described for described in body["topics"]]
+        }
     if api.name == "fetch":
         call = replace(call, message=replace(call.message, session_epoch=FINAL_EPOCH, max_wait_ms=0))
     chosen, others = _divided(call, services.image, topic)
@@ -62,16 +64,20 @@ async def failed(
 def _note_refused(call: Call[Any]) -> None:
     """Record the request's batches as refused, so that the producer's later batches are treated as after a real refusal."""
     for topic in call.message.topics:
-        for one in topic.partitions:
-            call.client.unacknowledged.on_batch((topic.name or topic.topic_id, one.index), one.records)
+        for partition in topic.partitions:
+            call.client.unacknowledged.on_batch((topic.name or topic.topic_id, partition.index), partition.records)
 
 
 def _divided(call: Call[Any], image: Image, topic: str | None) -> tuple[Call[Any], Call[Any] | None]:
     """Split a request into the part for `topic` and the rest, which is None if it is empty."""
     if topic is None:
         return call, None
-    chosen = replace(call.message, topics=tuple(one for one in call.message.topics if _name_of(one, image) == topic))
-    others = replace(call.message, topics=tuple(one for one in call.message.topics if _name_of(one, image) != topic))
+    chosen = replace(
+        call.message, topics=tuple(requested for requested in call.message.topics if _name_of(requested, image) == topic)
+    )
+    others = replace(
+        call.message, topics=tuple(requested for requested in call.message.topics if _name_of(requested, image) != topic)
+    )
     return replace(call, message=chosen), replace(call, message=others) if others.topics else None
 
 
@@ -97,7 +103,9 @@ def _with_error(api: AnyApi, services: Services, call: Call[Any], error: Cluster
 def _not_produced(request: ProduceRequest, code: ErrorCode, rest: ProduceResponse) -> ProduceResponse:
     topics = list(rest.topics)
     for topic in request.topics:
-        partitions = tuple(ProducedPartition(one.index, error_code=code, error_message=MESSAGE) for one in topic.partitions)
+        partitions = tuple(
+            ProducedPartition(partition.index, error_code=code, error_message=MESSAGE) for partition in topic.partitions
+        )
         topics.append(ProducedTopic(topic.name, topic.topic_id, partitions))
     return replace(rest, topics=tuple(topics))
 
@@ -107,6 +115,6 @@ def _not_fetched(request: FetchRequest, code: ErrorCode, rest: FetchResponse) ->
         return FetchResponse((), error_code=code)
     topics = list(rest.topics)
     for topic in request.topics:
-        partitions = tuple(FetchedPartition(one.partition, error_code=code) for one in topic.partitions)
+        partitions = tuple(FetchedPartition(requested.partition, error_code=code) for requested in topic.partitions)
         topics.append(FetchedTopic(topic.name, topic.topic_id, partitions))
     return replace(rest, topics=tuple(topics))

@@ -143,7 +143,7 @@ def _named(kind: str, name: str, known: Mapping[str, T]) -> T:
     titles = {title.replace("_", "").lower(): title for title in known}
     plain = name.replace("_", "").lower()
     if plain not in titles:
-        similar = [titles[one] for one in difflib.get_close_matches(plain, titles, cutoff=0)]
+        similar = [titles[match] for match in difflib.get_close_matches(plain, titles, cutoff=0)]
         raise LocalClusterError(f"there is no {kind} {name!r}; the most similar are {', '.join(similar)}")
     return known[titles[plain]]
 

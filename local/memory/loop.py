@@ -95,7 +95,10 @@ class _Callback:
     handle: asyncio.Handle
 
     def __init__(self, process: Process, function: Callable[..., object], arguments: tuple[Any, ...], context: Context) -> None:
-        self._process, self._function, self._arguments, self.context = process, function, arguments, context
+        self._process = process
+        self._function = function
+        self._arguments = arguments
+        self.context = context
 
     def __call__(self) -> None:
         if self._process.is_paused:
@@ -186,7 +189,8 @@ class SharedLoop(asyncio.SelectorEventLoop):
 
 def _new_task(loop: asyncio.AbstractEventLoop, coroutine: Any, /, **options: Any) -> asyncio.Task[Any]:
     """Create a task that belongs to the current `Process`, even if it is given an empty context."""
-    process, context = PROCESS.get(), options.get("context")
+    process = PROCESS.get()
+    context = options.get("context")
     if context is not None and PROCESS not in context:
         context.run(PROCESS.set, process)
     task = asyncio.Task(coroutine, loop=loop, **options)

@@ -135,7 +135,7 @@ class Machines:
         return sum(counts)
 
     def inject(self, injection: Injection) -> None:
-        self.around.injections[:] = [*(one for one in self.around.injections if one.is_active), injection]
+        self.around.injections[:] = [*(earlier for earlier in self.around.injections if earlier.is_active), injection]
 
     def repair(self) -> None:
         """End the faults of links, disks, clocks, requests and the object store."""
@@ -150,8 +150,15 @@ class Machines:
 
     def available(self) -> list[int]:
         """Return the ids of the nodes that run and are not isolated, starting with the one that has the newest metadata."""
-        found = [one for one in self.all.values() if one.state in ("ready", "running") and not self._is_isolated(one.node_id)]
-        return [one.node_id for one in sorted(found, key=lambda one: -one.node.cluster.image.index if one.node else 0)]
+        machines = [
+            machine
+            for machine in self.all.values()
+            if machine.state in ("ready", "running") and not self._is_isolated(machine.node_id)
+        ]
+        return [
+            machine.node_id
+            for machine in sorted(machines, key=lambda machine: -machine.node.cluster.image.index if machine.node else 0)
+        ]
 
     async def close(self) -> None:
         for machine in self.all.values():
@@ -195,8 +202,10 @@ class Machines:
         if machine.node is None or machine.state != "ready":
             return False
         image = machine.node.cluster.image
-        known = [image.brokers[node_id].listeners[0] for node_id in self.all if image.is_live(node_id)]
-        return [Address(one.host, one.port) for one in known] == [one.config.kafka_address for one in self.all.values()]
+        listeners = [image.brokers[node_id].listeners[0] for node_id in self.all if image.is_live(node_id)]
+        return [Address(listener.host, listener.port) for listener in listeners] == [
+            peer.config.kafka_address for peer in self.all.values()
+        ]
 
     def _is_isolated(self, node_id: int) -> bool:
         others = self.all.keys() - {node_id}

@@ -79,8 +79,10 @@ class MemoryPeers:
         await sleep(0)  # a refusal takes a turn of the loop, too
         if self._process.is_dead:
             raise PeerGone(f"node {self._node_id} ended")
-        near, far = _Stream(self._links, self._node_id, node_id), _Stream(self._links, node_id, self._node_id)
-        near.other, far.other = far, near
+        near = _Stream(self._links, self._node_id, node_id)
+        far = _Stream(self._links, node_id, self._node_id)
+        near.other = far
+        far.other = near
         near.join(self._streams)
         near.channel.send(partial(self._arrive, node_id, service, far))
         try:
@@ -110,8 +112,8 @@ class MemoryPeers:
                 stream.abort("the other side is silent")
 
     def _is_silent(self, node_id: NodeId) -> bool:
-        other = self._listening.get(node_id)
-        return self._links.is_silent(self._node_id, node_id) or (other is not None and other._process.is_paused)
+        peer = self._listening.get(node_id)
+        return self._links.is_silent(self._node_id, node_id) or (peer is not None and peer._process.is_paused)
 
 
 class _Stream:

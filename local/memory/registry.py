@@ -31,5 +31,6 @@ def registry_protocol(node: Node, logger: logging.Logger) -> asyncio.Protocol:
         Starlette(routes=schemas.routes), log_config=None, lifespan="off", http="h11", ws="none", proxy_headers=False
     )
     protocol = H11Protocol(config, ServerState(), app_state={})
-    protocol.access_log, protocol.logger = False, logger
+    protocol.access_log = False
+    protocol.logger = logger
     return protocol

@@ -135,22 +135,23 @@ def _operation(method: str) -> dict[str, Any]:
 def _arguments_of(method: str) -> dict[str, Any]:
     """Return the JSON Schema for the arguments of a `Cluster` method."""
     _self, *parameters = inspect.signature(getattr(Cluster, method)).parameters.values()
-    named = [one for one in parameters if one.kind is not one.VAR_KEYWORD]
+    named = [parameter for parameter in parameters if parameter.kind is not parameter.VAR_KEYWORD]
     keywords = get_type_hints(Queues.create if method == "create_queue" else Selection) if named != parameters else {}
     keywords.pop("return", None)
-    types = keywords | {one.name: one.annotation for one in named}
+    types = keywords | {parameter.name: parameter.annotation for parameter in named}
     return {
         "type": "object",
         "properties": {name: _schema_of(annotation) for name, annotation in types.items()},
-        "required": [one.name for one in named if one.default is one.empty],
+        "required": [parameter.name for parameter in named if parameter.default is parameter.empty],
         "additionalProperties": False,
     }
 
 
 def _schema_of(annotation: Any) -> dict[str, Any]:
-    origin, arguments = get_origin(annotation), get_args(annotation)
+    origin = get_origin(annotation)
+    arguments = get_args(annotation)
     if origin in (Union, UnionType):
-        return {"anyOf": [_schema_of(one) for one in arguments]}
+        return {"anyOf": [_schema_of(argument) for argument in arguments]}
     if origin is Literal:
         return {"enum": list(arguments)}
     if origin is Sequence:
