@@ -1,4 +1,4 @@
-"""Judges what clients of a Kafka-compatible cluster saw: a history of their operations, and the anomalies in it.
+"""Checks a history of client operations against a Kafka-compatible cluster for anomalies, such as lost or duplicated records.
 
 Change here: the format of histories, reports.
 """

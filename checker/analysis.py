@@ -1,4 +1,4 @@
-"""The checker's one entry: a history in, a verdict out. Each kind of anomaly is found in the file of its noun.
+"""The checker's entry point: `check` searches a history for anomalies, and returns a verdict.
 
 from quorumlog.checker.analysis import check
 from quorumlog.checker.history import read_history
@@ -33,7 +33,10 @@ RANKS = {kind: rank for rank, kind in enumerate(MEANINGS)}
 
 
 def check(history: Iterable[Operation]) -> Verdict:
-    """Judge a history, of any size that fits into memory. The order of its operations matters to nothing but the places."""
+    """Search a history for all kinds of anomalies, and return the verdict.
+
+    The history must fit into memory. The order of its operations affects only the indexes by which anomalies refer to them.
+    """
     with collector_paused():
         return _judge(gather(list(history)))
 
@@ -69,6 +72,7 @@ def _ranked(anomalies: list[Anomaly]) -> tuple[Anomaly, ...]:
 
 
 def _notes(unjudged: list[str], unwritten_count: int, undrained: list[str]) -> Iterator[str]:
+    """Yield the verdict's notes about what could not be checked."""
     if unjudged:
         keys = ", ".join(unjudged[:3]) + (", ..." if len(unjudged) > 3 else "")
         yield (

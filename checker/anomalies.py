@@ -1,4 +1,4 @@
-"""What the checker says: the anomalies that it found, what each kind means, and which are allowed."""
+"""The checker's results: anomalies, the meaning of each kind, and the verdict."""
 
 from dataclasses import dataclass
 
@@ -30,7 +30,10 @@ MEANINGS = {
 
 @dataclass(frozen=True, slots=True)
 class Anomaly:
-    """One anomaly. `operations` are places in the history that was checked, from 0; `values` are those that it is about."""
+    """One irregularity found in a history, such as a lost write, with its kind, partition (`key`) and explanation.
+
+    `operations` are indexes into the checked history, from 0. `values` are the record values involved.
+    """
 
     kind: str
     key: str | None
@@ -41,9 +44,10 @@ class Anomaly:
 
 @dataclass(frozen=True, slots=True)
 class Verdict:
-    """`anomalies` are never allowed; `allowed` are worth knowing, but a correct cluster shows them.
+    """The result of checking a history: the anomalies that were found.
 
-    `notes` are sentences about the history itself: what could not be judged, and why.
+    `anomalies` are violations. `allowed` are irregularities that a correct cluster shows too. `notes` say what could not be
+    checked, and why.
     """
 
     anomalies: tuple[Anomaly, ...]
@@ -52,4 +56,5 @@ class Verdict:
 
     @property
     def is_clean(self) -> bool:
+        """True if the history has no anomalies other than allowed ones."""
         return not self.anomalies

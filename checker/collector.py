@@ -1,4 +1,4 @@
-"""Python's garbage collector, kept out of the way of work that makes millions of objects and drops none."""
+"""Pauses Python's garbage collector during work that creates millions of objects and frees none."""
 
 import gc
 from collections.abc import Iterator
@@ -7,7 +7,10 @@ from contextlib import contextmanager
 
 @contextmanager
 def collector_paused() -> Iterator[None]:
-    """Within, no cycles are collected: each full collection walks all objects, and made reading a long history 6 times slower."""
+    """Disable the cyclic garbage collector within the block.
+
+    Each full collection visits all objects, which made reading a long history 6 times slower.
+    """
     was_enabled = gc.isenabled()
     gc.disable()
     try:

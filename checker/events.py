@@ -1,13 +1,13 @@
-"""Histories of Jepsen's form: an event a line, an invocation and its completion paired by process.
+"""Reads histories in Jepsen's format: one event per line, with invocations and completions paired by process.
 
     {"type": "invoke", "f": "send", "process": 3, "time": 12501000000, "value": [["send", 0, 17]]}
     {"type": "ok",     "f": "send", "process": 3, "time": 12533000000, "value": [["send", 0, [41, 17]]]}
     {"type": "ok",     "f": "poll", "process": 9, "time": 13100000000, "value": [["poll", {"0": [[41, 17], [42, 3]]}]]}
     {"type": "ok",     "f": "assign", "process": 9, "time": 14100000000, "value": [0, 1]}
 
-Times are nanoseconds; where there are none, an event's place in the file is its time in seconds. "info" is unknown, and so is
+Times are nanoseconds; where there are none, an event's number in the file is its time in seconds. "info" is unknown, and so is
 an invocation that was never completed. Events of no client (a nemesis: its process is not a number) and of other functions
-("crash", "debug-topic-partitions") say nothing about the log and are passed over. The form is that of jepsen.tests.kafka.
+("crash", "debug-topic-partitions") say nothing about the log and are skipped. The format is that of jepsen.tests.kafka.
 """
 
 from collections.abc import Iterable
@@ -24,12 +24,15 @@ NANOS = 1e9
 
 
 def is_event(line: Line) -> bool:
-    """True if the line is an event of Jepsen's form rather than an operation of ours."""
+    """Return whether a line is an event in Jepsen's format, rather than an operation in quorumlog's."""
     return "type" in line.fields and "f" in line.fields
 
 
 def read_events(lines: Iterable[Line]) -> list[Operation]:
-    """The operations of events, in the order of their completion; those that never completed come last. Raises HistoryError."""
+    """Pair Jepsen's invocations and completions into operations, in the order of completion.
+
+    Operations that never completed come last. Raises HistoryError.
+    """
     operations: list[Operation] = []
     pending: dict[int, tuple[float, Line]] = {}  # the open invocation of each process, with its time
     for number, line in enumerate(lines, start=1):
@@ -54,7 +57,7 @@ def read_events(lines: Iterable[Line]) -> list[Operation]:
 
 
 def _time(line: Line, number: int) -> float:
-    """In seconds. Without a time, it is the number of the event."""
+    """Return an event's time in seconds, or its number if it has no time."""
     time = line.fields.get("time")
     if time is None:
         return float(number)
@@ -105,7 +108,7 @@ def _send(key: object, sent: object) -> Send:
 
 
 def _rebalanced(line: Line) -> tuple[str, ...]:
-    """The keys of the operation's log of rebalances: [{"keys": [0, 1]}, ...]."""
+    """Return the partitions named in an event's `rebalance-log`, which has the form [{"keys": [0, 1]}, ...]."""
     log = line.fields.get("rebalance-log") or []
     if not (isinstance(log, list) and all(isinstance(entry, dict) and isinstance(entry.get("keys", []), list) for entry in log)):
         line.refuse("rebalance-log", 'a list of {"keys": [KEY, ...]}')

@@ -1,4 +1,4 @@
-"""What a history proves, gathered once for all anomalies: who wrote and who read each value, what committed, and the logs."""
+"""Indexes a history once for all anomaly checks: the writer and reader of each value, what committed, and the logs."""
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
@@ -6,13 +6,16 @@ from dataclasses import dataclass, field
 from quorumlog.checker.log import PartitionLog
 from quorumlog.checker.operations import Operation, Outcome, Poll, Send
 
-# Where a value was sent more than once (a client that tried again by itself), the surest of its writes stands for it.
+# If a client sent a value more than once, the write with the most certain outcome counts as its writer.
 SURENESS = {Outcome.OK: 2, Outcome.UNKNOWN: 1, Outcome.FAIL: 0}
 
 
 @dataclass(slots=True)
 class Evidence:
-    """Operations are named by their places in `history`."""
+    """A history with the lookup tables that the anomaly checks share.
+
+    Operations are identified by their indexes in `history`. A key is the name of a partition.
+    """
 
     history: Sequence[Operation]
     logs: dict[str, PartitionLog] = field(default_factory=dict)  # by key
@@ -22,25 +25,33 @@ class Evidence:
     read_ranges: dict[str, tuple[int, int]] = field(default_factory=dict)  # key -> smallest and largest index in ok reads
 
     def is_committed(self, place: int) -> bool:
-        """ok, or unknown with one of its values seen in an ok read."""
+        """Return whether the operation at this index took effect: it was ok, or unknown with a value seen by an ok read."""
         return self.history[place].outcome is Outcome.OK or place in self.committed
 
     def log(self, key: str) -> PartitionLog:
+        """Return the reconstructed log of a partition, creating an empty one if necessary."""
         log = self.logs.get(key)
         if log is None:
             log = self.logs[key] = PartitionLog()
         return log
 
     def committed_writer(self, key: str, value: str) -> int | None:
+        """Return the index of the operation that sent this value, or None if there is none or it is not known to be committed."""
         writer = self.writers.get(key, {}).get(value)
         return writer if writer is not None and self.is_committed(writer) else None
 
     def farthest_read(self, key: str) -> str:
-        """The value that lies last of those in ok reads. A duplicate counts where it lies first."""
+        """Return the value farthest in a partition's log that an ok operation has read.
+
+        A duplicate counts at its first offset.
+        """
         return max(self.readers[key], key=self.logs[key].first_index.__getitem__)
 
     def index_of_send(self, place: int, send: Send) -> int | None:
-        """By its own offset if it committed and has one, else by the offset at which polls found its value, if it is one."""
+        """Return the log index of a sent value, or None if it is unknown or the send failed.
+
+        The send's own offset is used if it committed and has one. Otherwise the value must have been seen at exactly one offset.
+        """
         log = self.logs.get(send.key)
         if log is None or self.history[place].outcome is Outcome.FAIL:
             return None
@@ -50,6 +61,7 @@ class Evidence:
 
 
 def gather(history: Sequence[Operation]) -> Evidence:
+    """Build the lookup tables of a history: writers, readers, committed operations and partition logs."""
     evidence = Evidence(history)
     for place, operation in enumerate(history):
         _note_steps(evidence, place, operation)
@@ -84,6 +96,7 @@ def _note_writer(evidence: Evidence, place: int, send: Send) -> None:
 
 
 def _proven(evidence: Evidence) -> Iterator[int]:
+    """Yield the indexes of operations with an unknown outcome that are proven committed, because one of their values was read."""
     for place, operation in enumerate(evidence.history):
         if operation.outcome is Outcome.UNKNOWN:
             for send in sends_of(operation):
@@ -93,6 +106,7 @@ def _proven(evidence: Evidence) -> Iterator[int]:
 
 
 def _place_sends(evidence: Evidence, operation: Operation) -> None:
+    """Add the sends of a committed operation to the partition logs, if their offsets are known."""
     for step in operation.steps:
         if isinstance(step, Send) and step.offset is not None:
             evidence.log(step.key).put(step.offset, step.value)
@@ -119,7 +133,7 @@ def polls_of(operation: Operation) -> Iterator[Poll]:
 
 
 def reads_by_key(operation: Operation) -> dict[str, Sequence[tuple[int, str]]]:
-    """The records that an operation read of each key, the polls of one key strung together."""
+    """Return the records that an operation polled, by partition. Several polls of one partition are concatenated."""
     reads: dict[str, Sequence[tuple[int, str]]] = {}
     for poll in polls_of(operation):
         if poll.records:
@@ -135,7 +149,7 @@ def sends_by_key(operation: Operation) -> dict[str, list[Send]]:
 
 
 def by_process(history: Sequence[Operation]) -> dict[int, list[int]]:
-    """The places of each process's operations in the order in which it began them."""
+    """Return the history indexes of each process's operations, in the order of their invocation."""
     places: dict[int, list[int]] = {}
     for place, operation in enumerate(history):
         places.setdefault(operation.process, []).append(place)

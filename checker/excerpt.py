@@ -1,4 +1,4 @@
-"""The smallest part of a history that shows an anomaly: its operations, with only the records that it is about."""
+"""Extracts and formats the part of a history that shows an anomaly: its operations, with only the records involved."""
 
 from collections.abc import Sequence
 from dataclasses import replace
@@ -8,7 +8,7 @@ from quorumlog.checker.operations import Operation, Poll, Send
 
 
 def excerpt(history: Sequence[Operation], anomaly: Anomaly) -> list[tuple[int, Operation]]:
-    """The operations of an anomaly, each with its place, cut down to the anomaly's key and values."""
+    """Return the operations of an anomaly with their history indexes, reduced to the anomaly's partition and values."""
     return [(place, _trimmed(history[place], anomaly)) for place in anomaly.operations]
 
 
@@ -28,7 +28,7 @@ def _trimmed_step(step: Send | Poll, values: Sequence[str]) -> Send | Poll | Non
 
 
 def describe(place: int, operation: Operation) -> str:
-    """One line for people: place, process, times, outcome, and what it sent, polled or named."""
+    """Format an operation as one readable line: index, process, times, outcome, and what it sent, polled or named."""
     ended = "never completed" if operation.completed is None else f"to {operation.completed:.3f} s"
     when = f"{operation.invoked:.3f} s {ended}"
     queued = (f"{one.value!r} at {one.offset} of {one.key}, count {one.count}" for one in operation.records)

@@ -33,7 +33,10 @@ LINE_BYTES_MAX = 256 << 20  # a poll can have many records
 
 
 class HistoryWriter:
-    """Writes operations to a file as they complete, from any thread. Line-buffered: a run that is killed keeps its history."""
+    """A writer that appends operations to a new history file, from any thread.
+
+    It is line-buffered, so a run that is killed keeps its history.
+    """
 
     def __init__(self, path: Path | str) -> None:
         # For its owner only: it contains the values of records.
@@ -58,7 +61,7 @@ class HistoryWriter:
 
 
 def to_json(operation: Operation) -> str:
-    """The operation as its line of a history, without the newline."""
+    """Serialize an operation as one line of a history file, without the newline."""
     fields: dict[str, Any] = {
         "process": operation.process,
         "invoked": operation.invoked,
@@ -90,7 +93,10 @@ def _step_fields(step: Send | Poll) -> dict[str, Any]:
 
 
 def read_history(path: Path | str) -> list[Operation]:
-    """The operations of a file, in its order. Raises HistoryError, which names the line, and OSError."""
+    """Read the operations of a history file, in quorumlog's or Jepsen's format.
+
+    Raises HistoryError, which names the line, and OSError.
+    """
     with collector_paused(), open(path, "rb") as file:
         try:
             return _operations(json_lines(text.lines(file, str(path), bytes_max=LINE_BYTES_MAX), str(path)))

@@ -1,4 +1,4 @@
-"""Lines of JSON and the fields in them. What cannot be read is refused with the line, what was seen and what is allowed."""
+"""Parses lines of JSON and validates their fields. An error names the line, the value that was found, and what is allowed."""
 
 import json
 import math
@@ -10,22 +10,23 @@ SHOWN_CHARACTERS = 60
 
 
 class HistoryError(Exception):
-    """A history that cannot be read. The message names the file, the line, what was seen and what is allowed."""
+    """The error for a history that cannot be parsed. The message names the file, the line, the value and what is allowed."""
 
 
 class Line(NamedTuple):
-    """One line's object, and where it came from: "file.jsonl, line 7"."""
+    """The JSON object of one line, with its location (`place`), such as "file.jsonl, line 7"."""
 
     place: str
     fields: dict[str, Any]
 
     def refuse(self, field: str, allowed: str) -> NoReturn:
+        """Raise a HistoryError that says that `field` is missing or invalid, and what is allowed."""
         seen = shown(self.fields[field]) if field in self.fields else "missing"
         raise HistoryError(f'{self.place}: "{field}" is {seen}; it must be {allowed}')
 
 
 def json_lines(lines: Iterable[str], name: str) -> Iterator[Line]:
-    """The object of each line that is not blank. Raises HistoryError."""
+    """Parse each line that is not blank as a JSON object. Raises HistoryError."""
     for number, text in enumerate(lines, start=1):
         if not text.strip():
             continue
@@ -40,21 +41,21 @@ def json_lines(lines: Iterable[str], name: str) -> Iterator[Line]:
 
 
 def shown(value: object) -> str:
-    """A value as it stands in JSON, short enough for a message."""
+    """Format a value as JSON, truncated for an error message."""
     text = value if isinstance(value, str) and value.startswith(("{", "[")) else json.dumps(value, ensure_ascii=False)
     return text if len(text) <= SHOWN_CHARACTERS else text[:SHOWN_CHARACTERS] + "..."
 
 
 def as_text(value: object) -> str:
-    """A key or a value as the checker compares it: text as it is, anything else by its JSON form.
+    """Convert a key or value to the text by which the checker compares it: a string unchanged, anything else as JSON.
 
-    Each text is kept once: a value is sent once, but read by many, and comparing it with itself costs nothing.
+    The text is interned: a value is sent once but read often, and a comparison of identical objects is fast.
     """
     return sys.intern(value if isinstance(value, str) else json.dumps(value, ensure_ascii=False, sort_keys=True))
 
 
 def is_whole(value: object) -> TypeGuard[int]:
-    """True for a JSON number without a fraction (JSON's true and false are numbers to Python)."""
+    """Return whether a value is an integer, and not a boolean (which Python counts as one)."""
     return isinstance(value, int) and not isinstance(value, bool)
 
 
@@ -67,7 +68,7 @@ def is_number(value: object) -> TypeGuard[float]:
 
 
 def are_records(records: object) -> TypeGuard[list[list[Any]]]:
-    """True for [[OFFSET, VALUE], ...]."""
+    """Return whether a value has the form [[OFFSET, VALUE], ...]."""
     return isinstance(records, list) and all(
         isinstance(record, list) and len(record) == 2 and is_offset(record[0]) for record in records
     )

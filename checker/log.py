@@ -11,7 +11,10 @@ from dataclasses import dataclass, field
 
 @dataclass(slots=True)
 class PartitionLog:
-    """Filled with `put`, then sealed once; the indexes are there from then on."""
+    """The log of one partition as reconstructed from a history: the values at each offset.
+
+    Fill it with `put`, then call `seal` once to compute the indexes.
+    """
 
     at: dict[int, str] = field(default_factory=dict)  # offset -> the value first seen there
     conflicts: dict[int, list[str]] = field(default_factory=dict)  # offset -> all values seen there, where they are several
@@ -21,6 +24,7 @@ class PartitionLog:
     repeats: dict[str, list[int]] = field(default_factory=dict)  # value -> all its indexes, where they are several
 
     def put(self, offset: int, value: str) -> None:
+        """Record that `value` was seen at `offset`, and note a conflict if another value was seen there."""
         held = self.at.setdefault(offset, value)
         if held is value or held == value:
             return
@@ -35,6 +39,7 @@ class PartitionLog:
                 self.put(offset, value)
 
     def seal(self) -> None:
+        """Compute the gapless index of each offset and value, after all values have been added."""
         self.offsets = sorted(self.at)
         count = len(self.offsets)
         self.indexes = dict(zip(self.offsets, range(count), strict=True))
@@ -58,5 +63,5 @@ class PartitionLog:
         return self.repeats[value][-1] if value in self.repeats else self.first_index[value]
 
     def only_index(self, value: str) -> int | None:
-        """The index of a value that appears at exactly one offset."""
+        """Return the index of a value that appears at exactly one offset, otherwise None."""
         return None if value in self.repeats else self.first_index.get(value)

@@ -1,11 +1,14 @@
-"""What a history is made of: the operations of processes, and the sends and polls in them."""
+"""The elements of a history: the operations of processes, and their sends and polls."""
 
 from dataclasses import dataclass
 from enum import StrEnum
 
 
 class Outcome(StrEnum):
-    """What the client knows of its operation. FAIL: it certainly did not happen. UNKNOWN: it may have, or may still."""
+    """The result of an operation as its client knows it.
+
+    FAIL: it certainly did not happen. UNKNOWN: it may have, or may still.
+    """
 
     OK = "ok"
     FAIL = "fail"
@@ -14,7 +17,7 @@ class Outcome(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Send:
-    """One record sent. `offset` is None if the client did not receive it."""
+    """A step of an operation that sends one value to the partition `key`. `offset` is None if the client did not receive it."""
 
     key: str
     value: str
@@ -23,7 +26,7 @@ class Send:
 
 @dataclass(frozen=True, slots=True)
 class Poll:
-    """The records that one poll returned for one key: (offset, value) in the order in which they were handed out."""
+    """The records that one poll returned from the partition `key`, as (offset, value) in the order of their delivery."""
 
     key: str
     records: tuple[tuple[int, str], ...] = ()
@@ -31,7 +34,10 @@ class Poll:
 
 @dataclass(frozen=True, slots=True)
 class Queued:
-    """A record of a queue. `count` numbers its deliveries. `order` is the record's own key, if the group orders by key."""
+    """A record of a share group in the partition `key`.
+
+    `count` is its delivery count. `order` is the record's own key, if the group orders by key.
+    """
 
     key: str
     offset: int
@@ -42,7 +48,7 @@ class Queued:
 
 @dataclass(frozen=True, slots=True)
 class Operation:
-    """One thing that one process did, from its invocation to its completion (None if that never came).
+    """One action of a client process, such as a send, poll or transaction, with its times and outcome.
 
     Times are seconds from any one start. `kind` is one of `history.KINDS`. `keys` is what assign and seek name, and the
     topics of subscribe. `rebalanced` is what the group gave or took away while the operation ran. `ending` is when the client
@@ -53,7 +59,7 @@ class Operation:
     process: int
     kind: str
     invoked: float
-    completed: float | None
+    completed: float | None  # None if the operation never completed
     outcome: Outcome
     steps: tuple[Send | Poll, ...] = ()
     keys: tuple[str, ...] = ()
@@ -64,5 +70,5 @@ class Operation:
 
     @property
     def ended(self) -> float:
-        """The time of its completion, or of its invocation if it never completed."""
+        """The time of the operation's completion, or of its invocation if it never completed."""
         return self.invoked if self.completed is None else self.completed

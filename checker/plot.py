@@ -1,7 +1,7 @@
-"""The picture of a run: records sent and read, latency, and beneath them one lane for each fault and each kind of anomaly.
+"""Draws the chart of a run: records sent and read, latency, and beneath them one row for each fault and each kind of anomaly.
 
 Needs matplotlib (the extra `report`), which takes half a second to import: only report.py imports this module, when it draws.
-Every band and mark carries an id and a tip, so that an SVG says more when the mouse rests on it.
+Every band and mark has an id and a tooltip, which the SVG shows when the mouse rests on it.
 """
 
 import io
@@ -57,7 +57,7 @@ SVG, XLINK = "http://www.w3.org/2000/svg", "http://www.w3.org/1999/xlink"
 
 @dataclass(frozen=True, slots=True)
 class Mark:
-    """An anomaly and the time of the run at which it was seen."""
+    """A marker in the chart: the kind of an anomaly, and the time at which it was seen."""
 
     kind: str
     time: float
@@ -65,17 +65,17 @@ class Mark:
 
 
 class Plot:
-    """One figure and the tips of its parts; draws at construction."""
+    """The chart of a run's throughput, latency, faults and anomalies, which can be exported as SVG or PNG."""
 
     def __init__(self, run: Timeline, bands: Sequence[Band], marks: Sequence[Mark], *, title: str | None = None) -> None:
-        """`title` is for pictures that stand alone."""
+        """Draw the chart. Pass `title` for an image that is not embedded in a page."""
         self._run, self._bands, self._marks = run, sorted(bands, key=lambda band: band.begin)[:BANDS_MAX], marks
         self._tips: dict[str, str] = {}
         with rc_context(STYLE):
             self._draw(title)
 
     def svg(self) -> str:
-        """An <svg> element to be put into a page: no prolog, nothing from elsewhere."""
+        """Return the chart as an <svg> element with tooltips, for embedding in a page. It has no prolog and loads nothing."""
         file = io.StringIO()
         with rc_context(STYLE):
             FigureCanvasSVG(self._figure).print_svg(file, metadata={"Date": None})  # type: ignore[no-untyped-call]
@@ -184,7 +184,7 @@ class Plot:
         _legend(panel)
 
     def _draw_bars(self, panel: Axes, lanes: Mapping[str, int], colours: Mapping[str, str]) -> None:
-        # A fault of a millisecond is seen all the same.
+        # A minimum width keeps a fault of a millisecond visible.
         shortest = (self._run.end - self._run.begin) / 500
         for number, band in enumerate(self._bands):
             width = max(band.end - band.begin, shortest)
@@ -219,7 +219,7 @@ class Plot:
             self._tips[gid] = f"{kind} at {time:.3f} s" + (f" and {count - 1} more close by" if count > 1 else "")
 
     def _columns(self, *, allowed: bool, kind: str | None = None) -> Iterator[tuple[str, float, int]]:
-        """Kind, first time and count of the marks that are too close together to be distinguished."""
+        """Group the marks that are too close to distinguish, and yield each group's kind, first time and count."""
         width = max(self._run.end - self._run.begin, 1e-9) / MARK_COLUMNS
         marks = sorted(
             (mark.kind, int((mark.time - self._run.begin) / width), mark.time)
@@ -232,7 +232,7 @@ class Plot:
 
 
 def _lanes(bands: Sequence[Band]) -> tuple[dict[str, int], list[str]]:
-    """A lane for each name, by first appearance, and the lanes' labels; the last lane takes all that are too many."""
+    """Assign a chart row to each fault name, and return the rows by name and their labels. Surplus names share the last row."""
     names = list(dict.fromkeys(band.name for band in bands))
     labels = names if len(names) <= LANES_MAX else [*names[: LANES_MAX - 1], OTHERS]
     return {name: min(lane, LANES_MAX - 1) for lane, name in enumerate(names)}, labels

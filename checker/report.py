@@ -1,6 +1,6 @@
-"""A run on one page: what was promised, what was broken, when, and what was going wrong meanwhile.
+"""Writes the report of a run: its anomalies, its faults, and a chart of both over time.
 
-An HTML file stands alone: the picture is in it, and nothing is loaded from anywhere. A PNG file is the picture alone.
+An HTML file is self-contained: it includes the chart, and loads nothing. A PNG file has only the chart.
 """
 
 import math
@@ -16,9 +16,9 @@ from quorumlog.checker.timeline import Band, Timeline, timeline
 __all__ = ["Band", "ReportError", "ensure_possible", "write_report"]
 
 ROWS_MAX = 500
-"""Of a table: what is more is counted, not shown."""
+"""The most rows that a table shows. Further rows are only counted."""
 OPERATIONS_MAX = 8
-"""Of an anomaly: the indexes that are named."""
+"""The most operation indexes that are listed for one anomaly."""
 
 STYLE = """
 :root { color-scheme: light; }
@@ -49,11 +49,11 @@ p { color: #616e7c; margin: .4rem 0; }
 
 
 class ReportError(Exception):
-    """The report cannot be written in this way. The message says what would help."""
+    """The error when a report's file type is unsupported, or matplotlib is missing. The message says what would help."""
 
 
 def ensure_possible(path: str | Path) -> None:
-    """Before an hour of work that ends in a report: ReportError if the suffix or the installed libraries do not allow it."""
+    """Raise ReportError unless `path` ends in .html or .png and matplotlib is installed. Call it before a long run."""
     suffix = Path(path).suffix.lower()
     if suffix not in (".html", ".png"):
         raise ReportError(f"a report is an .html or a .png file, not {suffix or 'one without a suffix'}: {path}")
@@ -66,7 +66,7 @@ def ensure_possible(path: str | Path) -> None:
 def write_report(
     path: str | Path, operations: Sequence[Operation], bands: Sequence[Band], verdict: Verdict, *, title: str
 ) -> None:
-    """Writes one file, HTML or PNG by the suffix of `path`; an existing one is overwritten.
+    """Write the report of a run as HTML or PNG, depending on the suffix of `path`. An existing file is overwritten.
 
     `bands` are the faults, on the clock of the operations. Raises ReportError if it cannot be drawn
     here, OSError if it cannot be written.
@@ -89,7 +89,7 @@ def write_report(
 
 
 def _time_of(run: Timeline, anomaly: Anomaly) -> float | None:
-    """When the last of its operations ended: before that no client could see it."""
+    """Return the time at which an anomaly became visible: when the last of its operations ended."""
     return max((run.times[index] for index in anomaly.operations), default=None)
 
 
@@ -205,7 +205,7 @@ def _operations(run: Timeline) -> Iterable[str]:
 
 
 def _table(name: str, heads: Sequence[tuple[str, str]], rows: Sequence[Sequence[str]]) -> str:
-    """A head is its text and the class of its column."""
+    """Render an HTML table of at most ROWS_MAX rows. Each of `heads` is a column's title and its CSS class."""
     head = "".join(f'<th class="{shape}">{escape(text)}</th>' for text, shape in heads)
     body = "\n".join(
         "<tr>"

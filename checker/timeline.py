@@ -1,6 +1,6 @@
-"""A history as curves over time: rates and latencies by window, the longest silence, the times at which single operations ended.
+"""Aggregates a history over time: rates and latencies per time window, and the longest time without an acknowledgment.
 
-Windows, so that a plot costs the same for a thousand operations and for a million.
+The number of windows is limited, so that a plot costs the same for a thousand operations and for a million.
 """
 
 import math
@@ -17,7 +17,7 @@ WINDOWS_MAX = 300
 
 @dataclass(frozen=True, slots=True)
 class Band:
-    """A fault: its name and the seconds, on the history's clock, in which it lasted."""
+    """An injected fault, with its name and its time interval in seconds on the history's clock."""
 
     name: str
     begin: float
@@ -30,7 +30,7 @@ class Band:
 
 @dataclass(frozen=True, slots=True)
 class Silence:
-    """A time without an acknowledgment, in seconds on the history's clock."""
+    """A time interval in which no send was acknowledged, in seconds on the history's clock."""
 
     begin: float
     end: float
@@ -42,17 +42,20 @@ class Silence:
 
 @dataclass(frozen=True, slots=True)
 class Windows:
-    """The curves: one number a window. NaN for the latency of a window without an acknowledged send."""
+    """The time series of a run: rates and latencies, with one value per time window.
+
+    A window without an acknowledged send has the latency NaN.
+    """
 
     width_s: float
     begins: Sequence[float]
     """Where each window begins, in seconds; they follow one another without gaps, and the last one ends with the run."""
     acknowledged: Sequence[float]
-    """Records a second whose send was answered well, by the time of the answer."""
+    """Acknowledged records per second, by the time of the acknowledgment."""
     read: Sequence[float]
-    """Records a second that polls returned."""
+    """Records per second that polls returned."""
     unsure: Sequence[float]
-    """Records a second whose send was refused or has an unknown end."""
+    """Records per second whose send was refused or has an unknown outcome."""
     p50_ms: Sequence[float]
     p99_ms: Sequence[float]
     """Latencies of acknowledged sends, from the call to the answer."""
@@ -60,7 +63,7 @@ class Windows:
 
 @dataclass(frozen=True, slots=True)
 class Timeline:
-    """All of a run that a report shows but the verdict."""
+    """The statistics of a run that a report shows: time series, counts and latencies."""
 
     begin: float
     end: float
@@ -75,15 +78,15 @@ class Timeline:
     times: Mapping[int, float]
     """When the wanted operations ended, by their index."""
     _pulse: Sequence[float]
-    """Acknowledgments, ascending, between the first call of a send and the last."""
+    """Ascending times: the first call of a send, each acknowledgment, and the last call or acknowledgment."""
 
     @property
     def longest_silence(self) -> Silence | None:
-        """Between the first call of a send and the last one, or the last acknowledgment; None if nothing was sent."""
+        """The longest interval without an acknowledgment while sends were being made, or None if nothing was sent."""
         return self.silence_during(self.begin, self.end)
 
     def silence_during(self, begin: float, end: float) -> Silence | None:
-        """The longest silence that was under way at some time from `begin` to `end`, whole; None if there was none."""
+        """Return the longest interval without an acknowledgment that overlaps `begin` to `end`, in its full length, or None."""
         pulse = self._pulse
         first = max(0, bisect_right(pulse, begin) - 1)
         last = min(len(pulse) - 1, bisect_left(pulse, end))
@@ -94,7 +97,10 @@ class Timeline:
 
 
 def timeline(operations: Sequence[Operation], bands: Sequence[Band], wanted: Collection[int]) -> Timeline:
-    """`wanted` are indexes of operations whose end is to be kept. Costs a few microseconds an operation."""
+    """Aggregate a history into the time series and totals of a report.
+
+    `wanted` are the indexes of operations whose end times are kept. This takes a few microseconds per operation.
+    """
     begin, end = _span(operations, bands)
     width_s = window_width(end - begin)
     tally = _Tally(begin, end, width_s)
@@ -115,14 +121,14 @@ def timeline(operations: Sequence[Operation], bands: Sequence[Band], wanted: Col
 
 
 def window_width(span_s: float) -> float:
-    """The smallest of 0.1, 0.2, 0.5, 1, 2, 5, ... seconds that needs at most 300 windows."""
+    """Return the smallest window width of 0.1, 0.2, 0.5, 1, 2, 5, ... seconds that covers `span_s` with at most 300 windows."""
     needed = max(0.1, span_s / WINDOWS_MAX)
     decade = 10.0 ** math.floor(math.log10(needed) + 1e-9)
     return next(step * decade for step in (1, 2, 5, 10) if step * decade >= needed * (1 - 1e-9))
 
 
 class _Tally:
-    """Sums up operations, one after the other."""
+    """An accumulator of record counts and latencies per time window."""
 
     def __init__(self, begin: float, end: float, width_s: float) -> None:
         self._begin, self._end, self._width_s = begin, end, width_s
@@ -178,6 +184,7 @@ class _Tally:
         )
 
     def pulse(self) -> Sequence[float]:
+        """Return the sorted acknowledgment times, framed by the first call of a send and the last call or acknowledgment."""
         if self._first_call > self._last_call:
             return ()
         acknowledgments = sorted(self._acknowledgments)
@@ -197,5 +204,5 @@ def _rates(records: Sequence[int], seconds: Sequence[float]) -> list[float]:
 
 
 def _percentile(ascending: Sequence[float], share: float) -> float:
-    """The smallest number that at least this share of all is not above (nearest rank); NaN of nothing."""
+    """Return a percentile of sorted values by the nearest-rank method, or NaN if there are none. `share` is from 0 to 1."""
     return ascending[max(0, math.ceil(share * len(ascending)) - 1)] if ascending else math.nan

@@ -1,4 +1,4 @@
-"""Circles of operations: by write-write edges alone (G0), with write-read edges among them (G1c).
+"""Finds dependency cycles between operations: of write-write edges alone (G0), or with write-read edges (G1c).
 
     ww  A's value lies before B's in the log of a key, with no value of another operation of the graph between
     wr  A sent a value that the ok operation B read; A committed
@@ -6,9 +6,11 @@
 G0, and G1c with a ww edge in it, are allowed: Kafka's transactions do not isolate writes from each other. G1c by wr edges
 alone is never allowed: each operation would have seen another's records before that one had committed.
 
-Only *joints* can be on a circle: operations with several sends, or with sends and reads. An operation of one single send lies
-on a circle only between joints, and its part there is a ww edge between its neighbours - unless a joint has read it: then it
-stays in the graph. The rest is left out, so that a history without transactions costs nothing here.
+Example: transaction A sends a and reads b, and transaction B sends b and reads a. The edges A -wr-> B and B -wr-> A are a G1c.
+
+Every cycle contains *joints*: committed operations with several sends, or with a send and a read. A single send between two
+joints is represented by a ww edge between its neighbours, unless a joint has read it: then it stays in the graph. All other
+operations are omitted, so that a history without transactions costs nothing here.
 """
 
 from collections.abc import Iterator, Mapping
@@ -20,11 +22,11 @@ from quorumlog.checker.evidence import Evidence, polls_of, sends_of
 from quorumlog.checker.kinds.graph import SHORTEST, cyclic_parts, shortest_cycle, shortest_path
 from quorumlog.checker.operations import Operation, Outcome
 
-EDGES_TRIED_MAX = 20  # for a mixed circle in one part of the graph; the first few edges find one if there is any to speak of
+EDGES_TRIED_MAX = 20  # bounds the search for a mixed cycle in one component of the graph
 
 
 class Edge(NamedTuple):
-    """Why operation `source` comes before `target`: that one read its `value`, or sent `next_value` behind it."""
+    """A dependency between two operations: `target` read the `value` that `source` sent, or sent `next_value` after it."""
 
     source: int
     target: int
@@ -43,7 +45,10 @@ Successors = dict[int, set[int]]
 
 
 class Dependencies:
-    """What comes before what, among the operations that could be on a circle: the joints, and the single sends they read."""
+    """The graph of write-write and write-read dependencies among the operations that can be on a cycle.
+
+    Those are the joints, and the single sends that they read.
+    """
 
     def __init__(self, evidence: Evidence, joints: list[int]) -> None:
         self.evidence = evidence
@@ -58,6 +63,7 @@ class Dependencies:
             self.writes.setdefault(edge.source, set()).add(edge.target)
 
     def both(self) -> Successors:
+        """Return the graph with both write-write and write-read edges."""
         none: set[int] = set()
         sources = sorted({*self.writes, *self.reads})
         return {source: self.writes.get(source, none) | self.reads.get(source, none) for source in sources}
@@ -72,7 +78,11 @@ class Dependencies:
 
 
 def find_cycles(evidence: Evidence) -> tuple[list[Anomaly], list[Anomaly]]:
-    """G1c by write-read edges alone; and the allowed: G0, and G1c with write-write edges in it. One of each connected part."""
+    """Find dependency cycles, and return the forbidden and the allowed ones.
+
+    Forbidden is G1c of write-read edges alone. Allowed are G0, and G1c with a write-write edge. At most one cycle of each sort is
+    reported per strongly connected component.
+    """
     joints = [place for place, operation in enumerate(evidence.history) if _is_joint(evidence, place, operation)]
     if not joints:
         return [], []
@@ -91,7 +101,10 @@ def find_cycles(evidence: Evidence) -> tuple[list[Anomaly], list[Anomaly]]:
 
 
 def _mixed_cycle(dependencies: Dependencies, both: Successors, part: list[int]) -> list[int] | None:
-    """The shortest circle found with a wr edge in it and another that is ww only."""
+    """Search a component for a short cycle that has a write-read edge and an edge that is only write-write.
+
+    Return it, or None.
+    """
     inside = set(part)
     reads = dependencies.reads
     edges = [(source, target) for source in part for target in sorted(reads.get(source, ())) if target in inside]
@@ -120,6 +133,7 @@ def _anomaly(kind: str, how: str, edges: Mapping[tuple[int, int], Edge], cycle: 
 
 
 def _is_joint(evidence: Evidence, place: int, operation: Operation) -> bool:
+    """Return whether an operation is committed, and has several sends or both a send and a read."""
     if len(operation.steps) < 2 or not evidence.is_committed(place):
         return False
     send_count = sum(1 for _ in sends_of(operation))
@@ -137,7 +151,10 @@ def _read_edges(evidence: Evidence, place: int) -> Iterator[Edge]:
 
 
 def _write_edges(evidence: Evidence, key: str, members: set[int]) -> Iterator[Edge]:
-    """Values at an offset that holds several have no place in the order; a duplicate's is its first."""
+    """Yield the write-write edges between `members`, in the order of one partition's log.
+
+    Offsets with conflicting values are skipped. A duplicate counts at its first offset.
+    """
     log = evidence.logs.get(key)
     if log is None:
         return

@@ -1,4 +1,4 @@
-"""Directed graphs of operations: their strongly connected parts, and a shortest cycle in one."""
+"""Algorithms on directed graphs of operations: strongly connected components, and short cycles in them."""
 
 from collections import deque
 from collections.abc import Iterable, Mapping
@@ -10,7 +10,11 @@ SHORTEST = 2  # nodes: nothing comes before itself
 
 
 def cyclic_parts(graph: Graph) -> list[list[int]]:
-    """The strongly connected components of more than one node, each sorted. (Tarjan 1972, without recursion.)"""
+    """Return the strongly connected components with more than one node, each sorted (Tarjan 1972, without recursion).
+
+    Example: {1: [2], 2: [1, 3], 3: []} gives [[1, 2]]. `order` numbers the nodes as they are visited. `lowest` is the smallest
+    number on the stack that a node is known to reach; a node whose two numbers are equal is the root of a component.
+    """
     order: dict[int, int] = {}
     lowest: dict[int, int] = {}
     stack: list[int] = []
@@ -54,7 +58,7 @@ def _unwind(stack: list[int], node: int) -> list[int]:
 
 
 def shortest_cycle(graph: Graph, part: list[int]) -> list[int]:
-    """A cycle in a strongly connected part, as short as any through its first nodes; the node where it begins is not repeated."""
+    """Return the shortest cycle through any of the first STARTS_MAX nodes of a component. Its first node is not repeated."""
     inside = set(part)
     best: list[int] = []
     for start in part[:STARTS_MAX]:
@@ -68,7 +72,7 @@ def shortest_cycle(graph: Graph, part: list[int]) -> list[int]:
 
 
 def shortest_path(graph: Graph, inside: set[int], begin: int, end: int) -> list[int] | None:
-    """The nodes from `begin` to `end` by the fewest edges, at least one, within `inside`."""
+    """Return the nodes of a shortest path from `begin` to `end` within `inside`, or None. The path has at least one edge."""
     came_from: dict[int, int] = {}
     queue = deque([begin])
     while queue:

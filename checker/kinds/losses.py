@@ -1,4 +1,4 @@
-"""Committed values that no poll returned, although it returned later ones (lost-write) or read the whole log (unseen)."""
+"""Finds committed values that no poll returned, although readers got later ones (lost-write) or the whole log (unseen)."""
 
 from collections.abc import Iterator
 
@@ -9,10 +9,10 @@ from quorumlog.checker.operations import Outcome
 
 
 def find_lost_writes(evidence: Evidence) -> Iterator[Anomaly]:
-    """Anomaly: lost-write.
+    """Yield a lost-write anomaly for each committed value that nobody read, although a later one was read.
 
-    The bound is the largest *first* index among the values of ok reads, and a value must have been read if its *last* index
-    is at most the bound: so that a duplicate neither proves that a reader came far nor hides a value.
+    The bound is the largest *first* index among the values of ok reads. A value must have been read if its *last* index is at
+    most the bound. So a duplicate neither raises the bound nor causes a false report.
     """
     for key, readers in sorted(evidence.readers.items()):
         log = evidence.logs[key]
@@ -28,7 +28,10 @@ def find_lost_writes(evidence: Evidence) -> Iterator[Anomaly]:
 
 
 def find_unseen(evidence: Evidence) -> tuple[list[Anomaly], list[str]]:
-    """Anomaly: unseen. Also returns the keys with unread acknowledged values that no reader read to the end later."""
+    """Find acknowledged values that nobody read, although a reader later read the whole partition.
+
+    Return these anomalies, and the partitions whose unread values cannot be judged, because there was no such reader.
+    """
     missing = _never_polled(evidence)
     passes = completed_passes(evidence, set(missing))
     anomalies: list[Anomaly] = []
@@ -42,7 +45,7 @@ def find_unseen(evidence: Evidence) -> tuple[list[Anomaly], list[str]]:
 
 
 def _never_polled(evidence: Evidence) -> dict[str, list[tuple[int, str]]]:
-    """key -> the (operation, value) of its acknowledged sends that no ok poll returned."""
+    """Return by partition the operation index and value of each acknowledged send that no ok poll returned."""
     missing: dict[str, list[tuple[int, str]]] = {}
     for key, writers in evidence.writers.items():
         unread = writers.keys() - evidence.readers.get(key, {}).keys()

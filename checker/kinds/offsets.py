@@ -1,4 +1,4 @@
-"""What lies where: two values at one offset (inconsistent-offsets), one value at two offsets (duplicate)."""
+"""Finds two values at one offset (inconsistent-offsets), and one value at two offsets (duplicate)."""
 
 from collections.abc import Iterator
 
@@ -10,7 +10,7 @@ Witnesses = dict[tuple[str, int, str], int]
 
 
 def find_misplaced(evidence: Evidence) -> Iterator[Anomaly]:
-    """Anomalies: inconsistent-offsets, duplicate."""
+    """Yield anomalies for offsets with several values (inconsistent-offsets) and values at several offsets (duplicate)."""
     wanted = {
         (key, offset)
         for key, log in evidence.logs.items()
@@ -41,13 +41,14 @@ def _repeats(evidence: Evidence, key: str, witnesses: Witnesses) -> Iterator[Ano
 
 
 def _claim(evidence: Evidence, witnesses: Witnesses, key: str, offset: int, value: str) -> str:
-    """The source: the first operation that received the value at the offset, or its acknowledgment."""
+    """Name the operation that first saw a value at an offset: "read by operation N" or "acknowledged to operation N"."""
     place = witnesses[key, offset, value]
     is_own = Send(key, value, offset) in evidence.history[place].steps
     return f"{'acknowledged to' if is_own else 'read by'} operation {place}"
 
 
 def _witnesses(evidence: Evidence, wanted: set[tuple[str, int]]) -> Witnesses:
+    """Return the first operation that saw each value at the wanted offsets, by partition, offset and value."""
     found: Witnesses = {}
     for place, operation in enumerate(evidence.history):
         for step in operation.steps:

@@ -1,11 +1,11 @@
-"""Passes over a key: a reader starts over and reads to the end. They prove that what they did not find is not there.
+"""Finds complete passes: a reader reads a key (a partition) from start to end. A value that such a pass misses is not in the log.
 
-A pass begins when a process is given the key anew (assign, seek, subscribe), or, for a process that never says such things,
+A pass begins when a process names the key in assign, seek or subscribe, or, for a process without such operations,
 with its first poll of the key. Of each process the last pass counts, and only if it covered what there was:
 
 - it began at the beginning: no ok read of the key ever returned a record before its first one;
 - it came to the end: to the last record of the key that any ok read returned, or a poll that brought nothing was its last.
-  Of a process that never says what it reads only the empty poll is taken for the end.
+  For a process without assign, seek or subscribe, only the empty poll counts as the end.
 """
 
 from collections.abc import Iterator
@@ -19,11 +19,11 @@ GIVING = ("assign", "seek", "subscribe")
 
 @dataclass(slots=True)
 class Pass:
-    """One process's way over one key: from operation `place`, begun at `begun` seconds, over the indexes first to last."""
+    """One process's sequential read of one partition: where it began in the history, and which log indexes it covered."""
 
-    place: int
-    begun: float
-    is_declared: bool
+    place: int  # the history index of the operation that began the pass
+    begun: float  # when that operation was invoked, in seconds
+    is_declared: bool  # it began with assign, seek or subscribe
     first: int | None = None
     last: int | None = None
     has_ended_empty: bool = False
@@ -32,14 +32,14 @@ class Pass:
 
 @dataclass(slots=True)
 class Reader:
-    """The last pass of one process over each key."""
+    """The state of one reading process: its latest pass over each partition."""
 
     passes: dict[str, Pass] = field(default_factory=dict)
     declares: bool = False
 
 
 def completed_passes(evidence: Evidence, keys: set[str]) -> dict[str, Pass]:
-    """The pass of each key that began last, of those that covered it from the beginning to the known end."""
+    """Return for each of these partitions the latest pass that read it from its beginning to its known end."""
     latest: dict[str, Pass] = {}
     if not keys:
         return latest
@@ -72,6 +72,7 @@ def _last_passes(evidence: Evidence, places: list[int], keys: set[str]) -> Itera
 
 
 def _give(reader: Reader, place: int, operation: Operation, keys: set[str]) -> None:
+    """Apply an assign, seek or subscribe: begin a pass over each named partition. Assign and subscribe close the other passes."""
     reader.declares = True
     for key in keys:
         if names(operation, key):
@@ -81,6 +82,7 @@ def _give(reader: Reader, place: int, operation: Operation, keys: set[str]) -> N
 
 
 def _follow(evidence: Evidence, reader: Reader, place: int, keys: set[str]) -> None:
+    """Extend a reader's passes with the polls of one operation."""
     operation = evidence.history[place]
     polls = list(polls_of(operation))
     if operation.kind == "poll" and not any(poll.records for poll in polls):
@@ -106,5 +108,5 @@ def _extend(evidence: Evidence, found: Pass, poll: Poll) -> None:
 
 
 def names(operation: Operation, key: str) -> bool:
-    """Whether assign, seek or subscribe names the key: itself, or its topic."""
+    """Return whether an assign, seek or subscribe covers the partition `key`, directly or by its topic."""
     return key in operation.keys or (operation.kind == "subscribe" and key.rpartition("-")[0] in operation.keys)

@@ -1,13 +1,15 @@
-"""Readers that jump or go backwards, within one operation (int-poll-skip, int-nonmonotonic-poll) and from one to the next
-(poll-skip, nonmonotonic-poll).
+"""Finds readers that skip records or go backwards.
 
-Each record that an operation was shown counts, whatever became of the operation: Kafka shows a poller safe data only. But a
+This can happen within one operation (int-poll-skip, int-nonmonotonic-poll), or from one to the next (poll-skip,
+nonmonotonic-poll).
+
+Every polled record counts, whatever the outcome of its operation, because Kafka returns only safe data to a consumer. But a
 process is certain to have moved on only after an ok operation:
 
-- after a failed or unknown one it may go on behind what that one read, or read it again, or anything between;
+- after a failed or unknown one it may continue after what that one read, or read it again, or anything between;
 - after an unknown one that came back with nothing it may have passed anything.
 
-Where a process stands is forgotten for the keys that it seeks, that are rebalanced, and that assign or subscribe leave out.
+The position of a process is forgotten for the keys that it seeks, that are rebalanced, and that assign or subscribe leave out.
 A key that assign or subscribe keeps goes on where it was (as in Jepsen, and in Kafka's Java client), or starts over at the
 beginning. A process that subscribes shares its keys with others, so that its steps between operations are allowed.
 """
@@ -26,7 +28,7 @@ Records = Sequence[tuple[int, str]]
 
 
 def find_internal_poll_steps(evidence: Evidence) -> Iterator[Anomaly]:
-    """Anomalies: int-poll-skip, int-nonmonotonic-poll."""
+    """Yield anomalies for reads that skip records (int-poll-skip) or go backwards (int-nonmonotonic-poll) in one operation."""
     for place, operation in enumerate(evidence.history):
         for key, records in reads_by_key(operation).items():
             if len(records) > 1 and key not in operation.rebalanced:
@@ -51,7 +53,10 @@ def _internal_steps(evidence: Evidence, place: int, key: str, records: Records) 
 
 @dataclass(slots=True)
 class Position:
-    """Where a process stands in a key: it has read up to the index `low`, and no farther than `high`, by operation `place`."""
+    """The read position of a process in one partition: at least log index `low`, and at most `high`.
+
+    `place` is the history index of the operation that read `value` at `low`.
+    """
 
     place: int
     low: int
@@ -62,14 +67,17 @@ class Position:
 
 @dataclass(slots=True)
 class Reader:
-    """One process on its way through the history."""
+    """The state of one reading process: its position in each partition, and whether it subscribes."""
 
     positions: dict[str, Position] = field(default_factory=dict)  # by key
     is_subscribed: bool = False
 
 
 def find_poll_steps(evidence: Evidence) -> tuple[list[Anomaly], list[Anomaly]]:
-    """Anomalies: poll-skip, nonmonotonic-poll; those of processes that assign, and those that subscribing allows."""
+    """Find reads that skip records (poll-skip) or go backwards (nonmonotonic-poll) between two operations of a process.
+
+    Return the violations, by processes that assign partitions, and the allowed cases, by processes that subscribe.
+    """
     found: list[Anomaly] = []
     allowed: list[Anomaly] = []
     for places in by_process(evidence.history).values():
@@ -90,7 +98,7 @@ def _on_given(reader: Reader, operation: Operation) -> None:
         return
     reader.is_subscribed = operation.kind == "subscribe"
     kept = {key: position for key, position in reader.positions.items() if names(operation, key)}
-    # After an unknown one the process has the old keys or the new ones, and stands we know not where.
+    # After an unknown one the process has the old keys or the new ones, and its positions are unknown.
     reader.positions = kept if operation.outcome is Outcome.OK else {}
     for position in kept.values():
         position.may_start_over = True
@@ -119,6 +127,7 @@ def _on_reads(evidence: Evidence, reader: Reader, place: int) -> Iterator[Anomal
 
 
 def _step(evidence: Evidence, key: str, position: Position, place: int, record: tuple[int, str]) -> Anomaly | None:
+    """Compare the first polled record with the reader's position, and return an anomaly if it skips or goes backwards."""
     log = evidence.logs[key]
     offset, value = record
     index = log.indexes[offset]
@@ -137,6 +146,7 @@ def _step(evidence: Evidence, key: str, position: Position, place: int, record: 
 
 
 def _move(evidence: Evidence, reader: Reader, place: int, key: str, record: tuple[int, str]) -> None:
+    """Update the reader's position in a partition with the last record that an operation polled."""
     offset, value = record
     index = evidence.logs[key].indexes[offset]
     if evidence.history[place].outcome is Outcome.OK:

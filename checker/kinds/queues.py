@@ -1,4 +1,4 @@
-"""Queues (share groups): records that were never finished, that returned after their end, or that overtook their key."""
+"""Finds anomalies of queues (share groups): records that are lost, delivered after their end, or out of key order."""
 
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
@@ -9,12 +9,15 @@ from quorumlog.checker.evidence import Evidence
 from quorumlog.checker.operations import Operation, Outcome, Queued
 
 Position = tuple[str, int]  # key and offset
-Seen = tuple[int, Queued]  # the place of an operation, and one of its records
+Seen = tuple[int, Queued]  # the history index of an operation, and one of its records
 
 
 @dataclass(slots=True)
 class Queue:
-    """What a history says of one group. Each mapping has the earliest operation of its kind."""
+    """The deliveries, acceptances and dead-letter records of one share group in a history.
+
+    The mappings by position keep the earliest operation of their kind.
+    """
 
     deliveries: list[Seen] = field(default_factory=list)
     maybe_accepted: dict[Position, Seen] = field(default_factory=dict)  # ok or unknown
@@ -24,7 +27,7 @@ class Queue:
 
 
 def find_queue_anomalies(evidence: Evidence) -> tuple[list[Anomaly], list[str]]:
-    """Also returns the groups that were not drained, so that their losses are unknown."""
+    """Return the anomalies of all share groups, and the groups that were not drained, whose losses are therefore unknown."""
     history = evidence.history
     queues = sorted(_gather(history).items())
     anomalies = [
@@ -70,6 +73,7 @@ def _is_before(earlier: Operation, later: Operation) -> bool:
 
 
 def _unfinished(evidence: Evidence, group: str, queue: Queue) -> Iterator[Anomaly]:
+    """Yield queue-loss for each acknowledged value that a drained group has neither accepted nor dead-lettered."""
     history = evidence.history
     finished = {(record.key, record.value) for ends in (queue.maybe_accepted, queue.dead) for _, record in ends.values()}
     for key, drained in sorted(queue.drained.items()):
@@ -83,6 +87,7 @@ def _unfinished(evidence: Evidence, group: str, queue: Queue) -> Iterator[Anomal
 
 
 def _returned(evidence: Evidence, group: str, queue: Queue) -> Iterator[Anomaly]:
+    """Yield queue-return for each record that was delivered after its acceptance or rejection was confirmed."""
     for place, record in queue.deliveries:
         if (found := queue.confirmed.get((record.key, record.offset))) is None:
             continue
@@ -101,7 +106,10 @@ def _accepted_and_dead(evidence: Evidence, group: str, queue: Queue) -> Iterator
 
 
 def _overtaken(evidence: Evidence, group: str, queue: Queue) -> Iterator[Anomaly]:
-    """A record with a dead-letter record may have ended at any time, so only accepted ones hold their key."""
+    """Yield queue-order for each record that was delivered before an earlier one of its key was accepted.
+
+    A record with a dead-letter record may have ended at any time, so only accepted records block their key.
+    """
     history = evidence.history
     chains: dict[tuple[str, str], list[Seen]] = defaultdict(list)
     for place, record in queue.deliveries:

@@ -1,5 +1,7 @@
-"""Sends that go backwards, within one operation (int-nonmonotonic-send) and from one to the next of a process
-(nonmonotonic-send); sends of one operation with others between them (int-send-skip, allowed: writes are never isolated).
+"""Finds sends whose order in the log differs from the order in which they were made.
+
+This can happen within one operation (int-nonmonotonic-send), or between operations of a process (nonmonotonic-send). Other
+records between the sends of one operation (int-send-skip) are allowed, because writes are never isolated.
 
 Only sends whose index is known are compared. From one operation to the next only an ok operation that had completed before
 the other began comes first for certain: an unknown one may still take effect long after.
@@ -16,7 +18,10 @@ from quorumlog.checker.operations import Outcome, Send
 
 
 class Placed(NamedTuple):
-    """A send whose place in the log of its key is known. `nth` counts the operation's sends to the key."""
+    """A sent value whose index in its partition's log is known.
+
+    `place` is the history index of its operation. `nth` counts that operation's sends to the partition, from 0.
+    """
 
     place: int
     value: str
@@ -25,7 +30,10 @@ class Placed(NamedTuple):
 
 
 def find_internal_send_steps(evidence: Evidence) -> tuple[list[Anomaly], list[Anomaly]]:
-    """Anomalies: int-nonmonotonic-send; and the allowed int-send-skip."""
+    """Check the log order of the sends within each operation, and return the violations and the allowed cases.
+
+    Sends in reverse order (int-nonmonotonic-send) are violations. Other records between them (int-send-skip) are allowed.
+    """
     found: list[Anomaly] = []
     allowed: list[Anomaly] = []
     for place, operation in enumerate(evidence.history):
@@ -42,7 +50,7 @@ def find_internal_send_steps(evidence: Evidence) -> tuple[list[Anomaly], list[An
 
 
 def find_send_steps(evidence: Evidence) -> Iterator[Anomaly]:
-    """Anomaly: nonmonotonic-send."""
+    """Yield nonmonotonic-send for each operation whose send is not after an earlier send of the same process in the log."""
     for places in by_process(evidence.history).values():
         latest: dict[str, Placed] = {}
         for place in places:

@@ -1,4 +1,4 @@
-"""Steps between records that were read or sent one after the other: over 1 is a skip, under 1 goes backwards."""
+"""Describes the records that were skipped between two consecutive reads or sends."""
 
 from quorumlog.checker.log import PartitionLog
 
@@ -6,7 +6,7 @@ SHOWN_MAX = 3
 
 
 def describe_skip(log: PartitionLog, index: int, other: int) -> str:
-    """The records strictly between two indexes, for a message: "2 records ('b' at 2, 'c' at 3)"."""
+    """Describe the records strictly between two log indexes, such as "2 records ('b' at 2, 'c' at 3)"."""
     skipped = [f"{log.at[offset]!r} at {offset}" for offset in log.offsets[index + 1 : min(other, index + 1 + SHOWN_MAX)]]
     count = other - index - 1
     more = ", ..." if count > SHOWN_MAX else ""
@@ -14,5 +14,5 @@ def describe_skip(log: PartitionLog, index: int, other: int) -> str:
 
 
 def skipped_values(log: PartitionLog, index: int, other: int) -> tuple[str, ...]:
-    """The first few of the values strictly between two indexes."""
+    """Return the first few values strictly between two log indexes."""
     return tuple(log.at[offset] for offset in log.offsets[index + 1 : min(other, index + 1 + SHOWN_MAX)])

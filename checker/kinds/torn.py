@@ -1,7 +1,7 @@
-"""Transactions of which one part is in the log and another part is not (torn-transaction).
+"""Finds transactions of which one part is in the log and another part is not (torn-transaction).
 
 An ok read of one of its values proves that a part is there. Another part is missing if it was never read, although a reader
-returned something from behind its place, or started over after that proof and the end of the transaction, and read to the end.
+got a record from a later offset, or started over after that proof and the end of the transaction, and read to the end.
 """
 
 from collections.abc import Iterator
@@ -14,7 +14,10 @@ from quorumlog.checker.operations import Outcome, Send
 
 
 class Half(NamedTuple):
-    """A transaction, by its place; the send of it that was read first, by `reader`; and the sends that nobody read."""
+    """A transaction that was only partly read, and so may be torn.
+
+    `place` is its history index. `read` is the send that was read first, by operation `reader`. `missing` are the unread sends.
+    """
 
     place: int
     read: Send
@@ -23,7 +26,7 @@ class Half(NamedTuple):
 
 
 def find_torn(evidence: Evidence) -> Iterator[Anomaly]:
-    """Anomaly: torn-transaction, once for each transaction."""
+    """Yield a torn-transaction anomaly for each transaction with one value that was read and another that is provably missing."""
     halves = list(_halves(evidence))
     keys = {send.key for half in halves for send in half.missing}
     passes = completed_passes(evidence, keys)
@@ -52,7 +55,7 @@ def _halves(evidence: Evidence) -> Iterator[Half]:
         missing: list[Send] = []
         for send in sends_of(operation):
             if evidence.writers[send.key][send.value] != place:
-                continue  # it was sent again by another, who answers for it
+                continue  # another operation sent the value too, and counts as its writer
             reader = evidence.readers.get(send.key, {}).get(send.value)
             if reader is None:
                 missing.append(send)
@@ -64,7 +67,7 @@ def _halves(evidence: Evidence) -> Iterator[Half]:
 
 
 def _passed_by(evidence: Evidence, send: Send, farthest: str | None) -> tuple[str, int] | None:
-    """It has a place, and an ok read returned something from behind it."""
+    """Return an explanation and the reading operation if a record after this unread send was read, otherwise None."""
     log = evidence.logs.get(send.key)
     index = None if log is None else log.only_index(send.value)
     if log is None or index is None or farthest is None or index > log.first_index[farthest]:
@@ -74,7 +77,7 @@ def _passed_by(evidence: Evidence, send: Send, farthest: str | None) -> tuple[st
 
 
 def _not_found_by(evidence: Evidence, half: Half, latest: Pass | None) -> tuple[str, int] | None:
-    """A reader started over and read to the end at a time at which it must have been there."""
+    """Return an explanation and the starting operation if a complete pass began after the transaction was visible, or None."""
     if latest is None or latest.begun < max(evidence.history[half.place].ended, evidence.history[half.reader].ended):
         return None
     process = evidence.history[latest.place].process

@@ -1,5 +1,8 @@
-"""Reads of what should not be seen: of a failed write (aborted-read), of a transaction under way (intermediate-read), of an
-operation's own send (precommitted-read)."""
+"""Finds reads of values that should not be visible.
+
+These are values of a failed write (aborted-read), of an open transaction (intermediate-read), and of the reading operation's own
+send (precommitted-read).
+"""
 
 from collections.abc import Iterator
 
@@ -9,7 +12,7 @@ from quorumlog.checker.operations import Outcome
 
 
 def find_aborted_reads(evidence: Evidence) -> Iterator[Anomaly]:
-    """Anomaly: aborted-read, once for each value."""
+    """Yield an aborted-read anomaly for each value that was read although its write failed."""
     for writer, operation in enumerate(evidence.history):
         for send in sends_of(operation) if operation.outcome is Outcome.FAIL else ():
             key, value = send.key, send.value
@@ -20,7 +23,7 @@ def find_aborted_reads(evidence: Evidence) -> Iterator[Anomaly]:
 
 
 def find_intermediate_reads(evidence: Evidence) -> Iterator[Anomaly]:
-    """Anomaly: intermediate-read, once for each value that was read before the client requested the commit."""
+    """Yield an intermediate-read anomaly for each value that was read before its transaction's commit was requested."""
     endings = {place: operation.ending for place, operation in enumerate(evidence.history) if operation.ending is not None}
     if not endings:
         return
@@ -42,7 +45,7 @@ def find_intermediate_reads(evidence: Evidence) -> Iterator[Anomaly]:
 
 
 def find_precommitted_reads(evidence: Evidence) -> Iterator[Anomaly]:
-    """Anomaly: precommitted-read, whatever became of the operation: what it was shown, it was shown."""
+    """Yield a precommitted-read anomaly for each value that an operation polled from its own sends, whatever its outcome."""
     for place, operation in enumerate(evidence.history):
         if len(operation.steps) < 2:
             continue
@@ -57,5 +60,5 @@ def find_precommitted_reads(evidence: Evidence) -> Iterator[Anomaly]:
 
 
 def count_unwritten(evidence: Evidence) -> int:
-    """How many values were read that no operation of the history sent."""
+    """Return how many values were read that no operation of the history sent."""
     return sum(len(readers.keys() - evidence.writers.get(key, {}).keys()) for key, readers in evidence.readers.items())
