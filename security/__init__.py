@@ -1,4 +1,6 @@
-"""Who a client is, and what it may do. Plain functions over the cluster image: no I/O, no clock, no chance of their own.
+"""Authentication, authorization, quotas and the audit log.
+
+The package decides from the cluster image. It does no I/O, and takes the time and random bytes as arguments.
 
 Change here: the decision about a permission; the meaning of a rule or of a quota.
 """

@@ -1,9 +1,9 @@
-"""What the audit log says, and how much of it: one JSON object per line.
+"""The format and the size limits of the audit log, which has one JSON object per line.
 
     {"time": "2026-01-31T12:00:00.123+00:00", "node": 1, "event": "denied", "principal": "User:alice", "host": "10.0.0.5",
      "operation": "WRITE", "resource": "TOPIC:orders"}
 
-If the same is denied again within a round, it is only counted; at the end of the round one line has the number. Each kind of
+A round lasts `ROUND_S`. A denial that repeats within a round is only counted, and one more line reports the count. Each kind of
 event has its own limit per round, so that a client that fails all the time cannot displace the changes of an administrator.
 """
 
@@ -20,10 +20,10 @@ from quorumlog.wire.errors import ErrorCode
 from quorumlog.wire.message import Struct
 
 ROUND_S = 10.0
-ROUND_BYTES_MAX = 1 << 20  # of each kind of event: 1 to 5 thousand lines
+ROUND_BYTES_MAX = 1 << 20  # for each kind of event in one round: 1 to 5 thousand lines
 TEXT_MAX = 256  # characters of one name or value
 VALUES_MAX = 200  # in one line
-HELD_BYTES_MAX = 16 << 20  # if nobody takes the lines
+HELD_BYTES_MAX = 16 << 20  # limits the buffer if `AuditTrail.take` is not called
 NOT_SHOWN = frozenset({"timeout_ms"})
 
 Fields = Mapping[str, Any]
@@ -31,20 +31,24 @@ Fields = Mapping[str, Any]
 
 @dataclass(slots=True)
 class AuditTrail:
-    """Owned by the node: the lines that are not written yet. Times are monotonic seconds, wall-clock times Unix milliseconds."""
+    """A rate-limited buffer of audit log lines that are not yet written to the file.
+
+    The node owns it. `now` is in monotonic seconds, `wall_ms` in Unix milliseconds.
+    """
 
     node_id: int
     _lines: list[bytes] = field(default_factory=list)
     _held_bytes: int = 0
     _round_ends: float = 0.0
-    _bytes: Counter[str] = field(default_factory=Counter)  # of this round, by kind
-    _left_out: Counter[str] = field(default_factory=Counter)
-    _repeated: dict[tuple[Any, ...], int] = field(default_factory=dict)
+    _bytes: Counter[str] = field(default_factory=Counter)  # bytes logged in this round, by kind of event
+    _left_out: Counter[str] = field(default_factory=Counter)  # events that a limit dropped in this round, by kind
+    _repeated: dict[tuple[Any, ...], int] = field(default_factory=dict)  # repetitions in this round, by (event, *fields)
 
     def add(self, event: str, fields: Fields, *, now: float, wall_ms: int, is_repeatable: bool = False, kind: str = "") -> None:
-        """`is_repeatable`: an equal event of the same round is only counted. The values of its fields must be hashable.
+        """Buffer one line for an event, unless a size limit is reached.
 
-        `kind` names the limit that applies, if it is not that of the event.
+        If `is_repeatable`, an equal event in the same round is only counted, and the values of `fields` must be hashable. `kind`
+        names the limit that applies; the default is the event's own.
         """
         self._end_round(now, wall_ms)
         key = (event, *fields.items()) if is_repeatable else None
@@ -54,12 +58,13 @@ class AuditTrail:
             self._repeated[key] = 0
 
     def take(self, now: float, wall_ms: int) -> bytes:
-        """The lines since the last call, which must be written now."""
+        """Remove and return the lines buffered since the last call. The caller must write them."""
         self._end_round(now, wall_ms)
         lines, self._lines, self._held_bytes = self._lines, [], 0
         return b"".join(lines)
 
     def _write(self, event: str, fields: Fields, wall_ms: int, kind: str = "") -> bool:
+        """Append a JSON line to the buffer. If a size limit is reached, count the event as dropped and return False."""
         kind = kind or event
         if self._bytes[kind] >= ROUND_BYTES_MAX or self._held_bytes >= HELD_BYTES_MAX:
             self._left_out[kind] += 1
@@ -72,6 +77,7 @@ class AuditTrail:
         return True
 
     def _end_round(self, now: float, wall_ms: int) -> None:
+        """Start a new round if the current one is over, and log the counts of its dropped and repeated events."""
         if now < self._round_ends:
             return
         repeated, left_out = self._repeated, self._left_out
@@ -88,16 +94,20 @@ class AuditTrail:
 
 
 def shown(message: Struct, known_settings: frozenset[str]) -> Any:
-    """A request, as far as it is no secret: bytes and the values of unknown settings are not shown. A long one is cut off."""
+    """Convert a request to JSON-compatible values for the audit log, without secrets.
+
+    Bytes are omitted, and the values of unknown settings are hidden. Long strings and lists are truncated.
+    """
     return _shown(message, known_settings, iter(range(VALUES_MAX)))
 
 
 def errors_in(body: Any) -> list[dict[str, Any]]:
-    """The errors of a response, each with the names of what it concerns."""
+    """Return up to `VALUES_MAX` errors from a response body, each with the names of the resource that it concerns."""
     return list(islice(_errors(body), VALUES_MAX))
 
 
 def _shown(value: Any, known_settings: frozenset[str], budget: Iterator[int]) -> Any:
+    """Redact and truncate one value recursively. Each list item consumes one element of the shared `budget`."""
     match value:
         case Struct():
             names: tuple[str, ...] = value.__slots__
@@ -118,6 +128,7 @@ def _shown(value: Any, known_settings: frozenset[str], budget: Iterator[int]) ->
 
 
 def _errors(body: Any) -> Iterator[dict[str, Any]]:
+    """Yield the error name and the string fields of each nested dictionary that has a nonzero `error_code`."""
     if isinstance(body, dict):
         code = body.get("error_code", ErrorCode.none)
         if code:

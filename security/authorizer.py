@@ -1,4 +1,4 @@
-"""Whether a client may do something: the rules of Kafka's `StandardAuthorizer`, as a function over the image.
+"""Authorization by ACLs: the rules of Kafka's `StandardAuthorizer`, applied to the cluster image.
 
     super user                        allowed
     any matching DENY                 denied
@@ -52,7 +52,10 @@ REFUSALS: Mapping[ResourceType, ErrorCode] = {
 
 @dataclass(frozen=True, slots=True)
 class Decision:
-    """`acl` is the rule that decided; None: a super user, or no rule matched."""
+    """The result of an authorization check.
+
+    `acl` is the rule that decided. It is None if no rule did, such as for a super user or if no rule matched.
+    """
 
     is_allowed: bool
     acl: Acl | None = None
@@ -60,7 +63,7 @@ class Decision:
 
 @dataclass(frozen=True, slots=True)
 class AccessPolicy:
-    """What the node's configuration says, beside the rules of the cluster."""
+    """The authorization settings from the node's configuration, which apply in addition to the cluster's ACLs."""
 
     is_enforced: bool = False  # without it every client may do everything
     super_users: frozenset[str] = frozenset()  # principals, such as `User:admin`
@@ -72,7 +75,7 @@ K = TypeVar("K")
 
 
 class Rules:
-    """The rules of one image, arranged so that a check reads only those for its principal about its resource."""
+    """An index of the ACLs of one image, so that a check reads only those for its principal and its resource."""
 
     def __init__(self, acls: Iterable[Acl] = ()) -> None:
         self._by_name: dict[tuple[ResourceType, PatternType, str], dict[str, Found]] = {}  # resource, then principal
@@ -82,14 +85,14 @@ class Rules:
             self.add(acl)
 
     def add(self, acl: Acl) -> None:
-        """A rule that is not there yet."""
+        """Add an ACL, which must not be in the index yet."""
         self._by_name.setdefault(_resource_of(acl), {}).setdefault(acl.principal, {})[acl] = None
         self._by_principal.setdefault((acl.resource_type, acl.principal), {})[acl] = None
         if acl.pattern_type is PatternType.PREFIXED:
             self._prefix_lengths[acl.resource_type][len(acl.resource_name)] += 1
 
     def remove(self, acl: Acl) -> None:
-        """A rule that is there."""
+        """Remove an ACL, which must be in the index."""
         about = self._by_name[_resource_of(acl)]
         _drop(about, acl.principal, acl)
         if not about:
@@ -102,7 +105,10 @@ class Rules:
                 del lengths[len(acl.resource_name)]
 
     def about(self, resource_type: ResourceType, name: str, principal: str | None = None) -> Iterator[Acl]:
-        """All rules about this resource, or those that apply to the principal."""
+        """Yield the literal, wildcard and prefixed ACLs that cover a resource.
+
+        With `principal`, yield only the ACLs for that principal or for `User:*`.
+        """
         names = [(PatternType.LITERAL, name)]
         if name != WILDCARD:
             names.append((PatternType.LITERAL, WILDCARD))
@@ -115,7 +121,7 @@ class Rules:
             yield from chain.from_iterable(found.values() if principal is None else _applying(found, principal))
 
     def of(self, resource_type: ResourceType, principal: str) -> Iterator[Acl]:
-        """All rules about resources of this type that apply to the principal."""
+        """Return the ACLs on all resources of this type that name the principal or `User:*`."""
         rules = self._by_principal
         return chain(rules.get((resource_type, principal), ()), rules.get((resource_type, EVERYBODY), ()))
 
@@ -125,17 +131,19 @@ def _resource_of(acl: Acl) -> tuple[ResourceType, PatternType, str]:
 
 
 def _applying(found: dict[str, Found], principal: str) -> tuple[Iterable[Acl], Iterable[Acl]]:
+    """Return the ACLs that name the principal, and those for `User:*`."""
     return found.get(principal, ()), found.get(EVERYBODY, ()) if principal != EVERYBODY else ()
 
 
 def _drop(held: dict[K, Found], key: K, acl: Acl) -> None:
+    """Remove the ACL from the set under `key`, and delete the set if it becomes empty."""
     del held[key][acl]
     if not held[key]:
         del held[key]
 
 
 def decide(about: Iterable[Acl], policy: AccessPolicy, question: Question) -> Decision:
-    """The answer to one question, by the rules about its resource."""
+    """Decide whether the operation in `question` is allowed, given the ACLs `about` its resource. A DENY wins over an ALLOW."""
     principal, host, operation = question[:3]
     if not policy.is_enforced or principal in policy.super_users:
         return Decision(True)
@@ -152,7 +160,7 @@ def decide(about: Iterable[Acl], policy: AccessPolicy, question: Question) -> De
 
 
 def decide_among_tenants(about: Iterable[Acl], policy: AccessPolicy, question: Question, relation: Relation) -> Decision:
-    """As `decide`, for a client with this relation to the resource."""
+    """Decide whether an operation is allowed, applying the tenant rules for the client's `relation` to the resource."""
     if relation is Relation.NONE:
         return decide(about, policy, question)
     decision = decide(rules_that_count(about, relation, question[2]), replace(policy, allow_without_acl=False), question)
@@ -160,6 +168,7 @@ def decide_among_tenants(about: Iterable[Acl], policy: AccessPolicy, question: Q
 
 
 def _matches(acl: Acl, principal: str, host: str, operation: Operation) -> bool:
+    """Return whether the ACL applies to this principal, host and operation, including implied operations."""
     if acl.principal not in (principal, EVERYBODY):
         return False
     if acl.host not in (host, WILDCARD) and (address_of(acl.host) or acl.host) != address_of(host):
@@ -171,7 +180,10 @@ def _matches(acl: Acl, principal: str, host: str, operation: Operation) -> bool:
 
 @lru_cache(maxsize=4096)
 def address_of(text: str) -> str | None:
-    """One spelling for each IP address; None if it is none. Kafka writes 2001:db8::7 as 2001:db8:0:0:0:0:0:7."""
+    """Return the canonical spelling of an IP address, or None if the text is not one.
+
+    Spellings differ: Kafka writes 2001:db8::7 as 2001:db8:0:0:0:0:0:7.
+    """
     try:
         address = ipaddress.ip_address(text.removeprefix("[").removesuffix("]").partition("%")[0])
     except ValueError:
@@ -181,10 +193,10 @@ def address_of(text: str) -> str | None:
 
 @dataclass(slots=True)
 class Authorizer:
-    """Owned by the node. Remembers its decisions until a rule or a tenant changes.
+    """The checker of clients' permissions, which caches its decisions until an ACL or a tenant changes.
 
-    `on_image` changes single rules. Without it, all of them would be arranged again after each change, which takes 1 s for
-    100,000.
+    The node owns it. `on_image` updates the index of ACLs incrementally. Without that call, the index would be rebuilt after each
+    change, which takes 1 s for 100,000 ACLs.
     """
 
     image: Callable[[], Image]
@@ -196,7 +208,10 @@ class Authorizer:
     _remembered: dict[Question, bool] = field(default_factory=dict)
 
     def on_image(self, old: Image, image: Image, records: tuple[Record, ...] | None) -> None:
-        """The cluster has a new image."""
+        """Apply the ACL changes in `records` to the index, and clear the cached decisions.
+
+        If `records` is None or the index does not reflect `old`, do nothing: the next check rebuilds the index if necessary.
+        """
         if records is None or old.access.acls is not self._acls or image.access.acls is self._acls:
             return
         held = old.access.acls
@@ -211,7 +226,7 @@ class Authorizer:
         return self.policy.is_enforced
 
     def allows(self, client: Client, operation: Operation, resource_type: ResourceType, name: str = CLUSTER_NAME) -> bool:
-        """Whether the client may do this now."""
+        """Return whether the client may perform the operation on the resource. A denial is not written to the audit log."""
         if not self.policy.is_enforced:
             return True
         question = (str(client.principal), client.host, operation, resource_type, name)
@@ -229,36 +244,39 @@ class Authorizer:
         return is_allowed
 
     def refuses(self, client: Client, operation: Operation, resource_type: ResourceType, name: str = CLUSTER_NAME) -> bool:
-        """Whether a request for this must be refused. The audit log contains each refusal."""
+        """Return True if the client lacks the permission, and report the denial to `on_denied` for the audit log."""
         if self.allows(client, operation, resource_type, name):
             return False
         self.on_denied(client, operation, resource_type, name)
         return True
 
     def require(self, client: Client, operation: Operation, resource_type: ResourceType, name: str = CLUSTER_NAME) -> None:
-        """As `refuses`, but raises the ClusterError for the client."""
+        """Raise an authorization ClusterError if the client lacks the permission, and report the denial for the audit log."""
         if self.refuses(client, operation, resource_type, name):
             raise not_permitted(client, operation, resource_type)
 
     def explain(self, question: Question) -> Decision:
-        """The decision with the rule that made it. Of several, the first in order."""
+        """Return the decision with the ACL that caused it. If several could have, it is the first in sort order."""
         return self._decide(sorted(self._current_rules().about(*question[3:])), question)
 
     def may_manage_tenants(self, client: Client) -> bool:
-        """Whether the client can change the settings of the cluster also when there are tenants."""
+        """Return whether the client has ALTER_CONFIGS on the cluster under the stricter rules that apply once tenants exist."""
         question = (str(client.principal), client.host, Operation.ALTER_CONFIGS, ResourceType.CLUSTER, CLUSTER_NAME)
         return decide_among_tenants(
             self._current_rules().about(*question[3:]), self.policy, question, Relation.OUTSIDER
         ).is_allowed
 
     def tenant_of(self, client: Client) -> Tenant | None:
-        """The tenant to which the client is confined. A super user is confined to none."""
+        """Return the tenant to which the client is confined. None for super users, or if authorization is off."""
         principal = str(client.principal)
         is_free = not self.policy.is_enforced or principal in self.policy.super_users
         return None if is_free else tenant_of(tenants_of(self.image()), principal)
 
     def allows_any(self, client: Client, operation: Operation, resource_type: ResourceType) -> bool:
-        """Whether there is a resource of this type, existing or not, for which the client may do this (KIP-679)."""
+        """Return whether the client may perform the operation on at least one resource of this type (KIP-679).
+
+        The resource need not exist.
+        """
         if (tenant := self.tenant_of(client)) is not None:
             return resource_type in PREFIXED and self.allows(client, operation, resource_type, tenant.prefix)
         principal = str(client.principal)
@@ -270,6 +288,7 @@ class Authorizer:
         return decide_among_tenants(about, self.policy, question, relation)
 
     def _current_rules(self) -> Rules:
+        """Return the index of ACLs, rebuilt if it is stale. Clear the cached decisions if ACLs or tenants changed."""
         acls, tenants = self.image().access.acls, self.image().access.tenants
         if tenants is not self._tenants:
             self._tenants = tenants
@@ -281,7 +300,7 @@ class Authorizer:
 
 
 def allows_any(rules: Iterable[Acl], policy: AccessPolicy, principal: str, host: str, operation: Operation) -> bool:
-    """Whether the rules about one type of resources allow the operation for any resource."""
+    """Return whether `rules`, the ACLs of one resource type, allow the operation on at least one resource."""
     if not policy.is_enforced or principal in policy.super_users:
         return True
     matching = [acl for acl in rules if _matches(acl, principal, host, operation)]
@@ -294,7 +313,10 @@ def allows_any(rules: Iterable[Acl], policy: AccessPolicy, principal: str, host:
 
 
 def _is_covered(allowed: Acl, denied: Iterable[Acl]) -> bool:
-    """Whether a DENY applies to everything that the ALLOW names. No DENY but that of all resources covers an ALLOW of all."""
+    """Return whether one DENY covers every resource that the ALLOW names.
+
+    Always False for an ALLOW on the wildcard: only a DENY on the wildcard covers that, and the caller checks for it.
+    """
     if (allowed.pattern_type, allowed.resource_name) == (PatternType.LITERAL, WILDCARD):
         return False
     for acl in denied:
@@ -307,7 +329,7 @@ def _is_covered(allowed: Acl, denied: Iterable[Acl]) -> bool:
 
 
 def not_permitted(client: Client, operation: Operation, resource_type: ResourceType) -> ClusterError:
-    """The error names no resource: it is the same for all of a request."""
+    """Build the authorization error for a denied operation. It names no resource, so a whole request can share it."""
     return ClusterError(
         REFUSALS[resource_type], f"{client.principal} needs the permission {operation.name} for this {resource_type.name}"
     )

@@ -1,6 +1,6 @@
 """The subject of a client's certificate as text, exactly as Java prints it (RFC 2253): `CN=alice,OU=Orders,O=Shop,C=DE`.
 
-Rules of Kafka's operators match this text, and ACLs contain it. So the order of its parts, the keywords and the escapes are
+Principal mapping rules match this text, and ACLs contain it. So the order of its parts, the keywords and the escapes are
 those of `javax.security.auth.x500.X500Principal.getName()`. The certificate has been verified before.
 
     Certificate  SEQUENCE { TBSCertificate SEQUENCE { [0] version?, serial, algorithm, issuer, validity, subject, .. }, .. }
@@ -36,7 +36,7 @@ ESCAPED = frozenset(',=+<>#;"\\')
 
 
 class Element(Value, frozen=True):
-    """One element of DER."""
+    """One tag-length-value element of the DER encoding."""
 
     tag: int
     content: bytes
@@ -44,7 +44,7 @@ class Element(Value, frozen=True):
 
 
 def subject_name(certificate: bytes) -> str:
-    """Of a certificate in DER. Raises ValueError if it cannot be read."""
+    """Return the subject of a DER certificate as RFC 2253 text. Raise ValueError if it cannot be read."""
     (whole,) = _elements(certificate)
     body = next(_elements(whole.content))
     fields = [field for field in _elements(body.content) if field.tag != EXPLICIT_0]
@@ -55,10 +55,12 @@ def subject_name(certificate: bytes) -> str:
 
 
 def _relative_name(content: bytes) -> str:
+    """Format one relative distinguished name: its attributes, joined by `+`."""
     return "+".join(_attribute(*_elements(attribute.content)) for attribute in _elements(content))
 
 
 def _attribute(kind: Element, value: Element) -> str:
+    """Format one attribute as `KEYWORD=text`, or with a hexadecimal value if its type or encoding is unknown."""
     identifier = _object_identifier(kind.content)
     keyword = KEYWORDS.get(identifier)
     if keyword is None or value.tag not in TEXTS:
@@ -67,6 +69,7 @@ def _attribute(kind: Element, value: Element) -> str:
 
 
 def _escaped(text: str) -> str:
+    """Escape special characters, NUL, and leading and trailing spaces and carriage returns, as Java does."""
     text = "".join(f"\\{one}" if one in ESCAPED else "\\00" if one == "\0" else one for one in text)
     inner = text.strip(" \r")
     start = text.index(inner)
@@ -75,6 +78,7 @@ def _escaped(text: str) -> str:
 
 
 def _object_identifier(content: bytes) -> str:
+    """Decode a DER object identifier to dotted form: the bytes 55 04 03 become `2.5.4.3`."""
     numbers, number = [], 0
     for byte in content:
         number = number << 7 | byte & 0x7F
@@ -86,6 +90,7 @@ def _object_identifier(content: bytes) -> str:
 
 
 def _elements(content: bytes) -> Iterator[Element]:
+    """Yield the consecutive DER elements in `content`, without descending into them."""
     position = 0
     while position < len(content):
         start, size = position + 2, content[position + 1]

@@ -2,6 +2,10 @@ r"""Translates the regular expressions of Java 17 (`java.util.regex.Pattern`) fo
 
 The differences: \w, \d, \s and case folding are ASCII unless the flags U or u are set; flags may stand anywhere; named groups,
 \p{..}, \Q..\E and some escapes have another spelling; classes may be nested and intersected.
+
+    Java          Python
+    a(?i)b        (?:a)(?i:b)                         each atom carries its own flags
+    [a-z&&b]      (?:(?:(?=[a-z])(?=b)[\s\S]))        one lookahead for each operand of an intersection
 """
 
 import re
@@ -39,7 +43,7 @@ COMMENT = re.compile(r"(?:\s|#.*)+", re.ASCII)
 
 
 def compile_java(pattern: str) -> re.Pattern[str]:
-    """Raises ValueError if the pattern is not valid, or if it uses something that has no translation."""
+    """Compile a Java regular expression to a Python pattern. Raise ValueError if it is invalid or cannot be translated."""
     try:
         return re.compile(_Translation(QUOTED.sub(_unquoted, pattern)).whole(), re.ASCII)
     except (re.error, OverflowError, RecursionError) as error:
@@ -47,17 +51,19 @@ def compile_java(pattern: str) -> re.Pattern[str]:
 
 
 def _unquoted(found: re.Match[str]) -> str:
+    """Replace the characters of a quoted section by hexadecimal escapes. Leave other escapes unchanged."""
     return found[0] if found[1] is None else "".join(rf"\x{{{ord(character):x}}}" for character in found[1])
 
 
 class _Translation:
-    """Reads one pattern from left to right. Each character and class is written with the flags that apply to it."""
+    """A left-to-right translator of one Java pattern. It writes each character and class with the flags that apply to it."""
 
     def __init__(self, pattern: str) -> None:
         self._text, self._at = pattern, 0
         self._flags = frozenset[str]()
 
     def whole(self) -> str:
+        """Return the whole pattern in Python's syntax."""
         parts, outer = [], []  # `outer`: the flags outside each open group
         while self._has_more():
             if found := self._take(FLAGS):
@@ -78,11 +84,13 @@ class _Translation:
         return "".join(parts)
 
     def _with_flags(self, atom: str) -> str:
+        """Wrap a translated atom in a non-capturing group that sets the active flags."""
         is_unicode = "U" in self._flags or {"i", "u"} <= self._flags
         letters = "".join(sorted(self._flags & {"i", "m"})) + "u" * is_unicode
         return f"(?{letters}:{atom})"
 
     def _atom(self) -> str:
+        """Consume and translate one backreference, anchor, dot, character class or literal character."""
         first, second = self._text[self._at], self._text[self._at + 1 : self._at + 2]
         if found := self._take(REFERENCE):
             return f"(?P={found[1]})" if found[1] else found[0]
@@ -98,7 +106,7 @@ class _Translation:
         return self._set() or re.escape(self._character())
 
     def _set(self) -> str | None:
-        """A class in brackets or with a name, if one follows."""
+        """Consume and translate a bracketed or named character class. Return None if none follows."""
         if self._skip("["):
             return self._brackets()
         if found := self._take(PROPERTY):
@@ -111,7 +119,10 @@ class _Translation:
         return None
 
     def _brackets(self) -> str:
-        """An intersection of unions. Each becomes a lookahead, and one character is consumed after them."""
+        """Consume and translate a character class whose opening bracket was already read.
+
+        The class is an intersection of unions. Each union becomes a lookahead, and one character is matched after them.
+        """
         is_negated = self._skip("^")
         unions: list[list[str]] = [[]]
         while self._has_more():
@@ -125,12 +136,14 @@ class _Translation:
         raise ValueError("a class of characters is not closed")
 
     def _range(self) -> str:
+        """Consume and translate one character, or a range such as `a-z`, inside brackets."""
         first = re.escape(self._character())
         if not self._text.startswith(("-]", "-["), self._at) and self._skip("-"):
             return f"[{first}-{re.escape(self._character())}]"
         return first
 
     def _character(self) -> str:
+        """Consume one literal or escaped character, and return the character that it denotes."""
         if found := self._take(CODE):
             digits = found[1] or found[2] or found[3]
             return chr(int(digits, 16) if digits else int(found[4], 8) if found[4] else ord(found[5]) ^ 64)
@@ -146,23 +159,26 @@ class _Translation:
         return character
 
     def _has_more(self) -> bool:
+        """Return whether input remains, after skipping whitespace and comments if the flag `x` is set."""
         if "x" in self._flags:
             self._take(COMMENT)
         return self._at < len(self._text)
 
     def _take(self, token: re.Pattern[str]) -> re.Match[str] | None:
+        """Consume `token` if it matches at the current position, and return the match."""
         found = token.match(self._text, self._at)
         self._at = found.end() if found else self._at
         return found
 
     def _skip(self, text: str) -> bool:
+        """Consume `text` if it comes next, and return whether it did."""
         follows = self._text.startswith(text, self._at)
         self._at += len(text) * follows
         return follows
 
 
 def _members(name: str, *, is_unicode: bool) -> str:
-    """The characters of a property, as the inside of a class."""
+    """Return the characters of a POSIX class or Unicode property, as ranges for use inside brackets."""
     bare = re.sub(r"^(Is|(sc|script|gc|general_category)=)", "", name)
     if name in POSIX and not (is_unicode and name.lower() in PROPERTIES):
         return POSIX[name]
@@ -171,7 +187,7 @@ def _members(name: str, *, is_unicode: bool) -> str:
 
 @cache
 def _ranges(name: str) -> str:
-    """Of a general category or a script. RE2 has the tables."""
+    """Return the character ranges of a Unicode general category or script, taken from RE2's tables."""
     import re2
 
     options = re2.Options()

@@ -1,4 +1,4 @@
-"""The name under which a client is known: to rules, quotas and the audit log."""
+"""The name by which ACLs, quotas and the audit log identify a client."""
 
 from dataclasses import dataclass
 
@@ -7,7 +7,7 @@ USER = "User"
 
 @dataclass(frozen=True, slots=True)
 class Principal:
-    """Written `TYPE:NAME`, such as `User:alice`, as in Kafka."""
+    """The identity of a client, written `TYPE:NAME` as in Kafka, such as `User:alice`."""
 
     name: str
     type: str = USER
@@ -17,7 +17,7 @@ class Principal:
 
     @classmethod
     def parse(cls, text: str) -> "Principal":
-        """Raises ValueError."""
+        """Parse `TYPE:NAME`. Raise ValueError if a part is missing."""
         kind, colon, name = text.strip().partition(":")
         if not (kind and colon and name):
             raise ValueError(f"the principal {text!r} is not TYPE:NAME, such as User:alice")

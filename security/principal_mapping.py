@@ -19,12 +19,14 @@ REFERENCE = re.compile(r"\\(.)|\$([0-9]{1,9})|\$\{(\w+)\}")
 
 
 class Rule(Value, frozen=True):
+    """One mapping from a certificate's subject to a user name: a pattern, a replacement and an optional change of case."""
+
     pattern: re.Pattern[str] | None  # None: DEFAULT
     replacement: str = ""
     case: str = ""
 
     def apply(self, subject: str) -> str | None:
-        """The name; None if the rule does not match."""
+        """Return the user name for this subject, or None if the pattern does not match the whole subject."""
         if self.pattern is None:
             return subject
         if self.pattern.fullmatch(subject) is None:
@@ -33,6 +35,8 @@ class Rule(Value, frozen=True):
         return name.lower() if self.case == "L" else name.upper() if self.case == "U" else name
 
     def _expanded(self, found: re.Match[str]) -> str:
+        """Return the replacement with its escapes resolved, and `$1` and `${name}` filled in from the match."""
+
         def expand(reference: re.Match[str]) -> str:
             if reference[1] is not None:
                 return reference[1]
@@ -48,7 +52,7 @@ class Rule(Value, frozen=True):
 
 
 def parse_rules(text: str) -> tuple[Rule, ...]:
-    """Raises ValueError that names the first wrong rule."""
+    """Parse a comma-separated list of mapping rules. Raise a ValueError that names the first invalid rule."""
     rules, position = [], 0
     text = text.strip()
     while position < len(text):
@@ -70,5 +74,8 @@ def _rule(pattern: str, replacement: str, case: str) -> Rule:
 
 
 def name_of(subject: str, rules: Sequence[Rule]) -> str | None:
-    """By the first rule that matches; None if there is none, and the client must be refused."""
+    """Map a certificate's subject to a user name by the first matching rule.
+
+    Return None if no rule matches. The client must then be refused.
+    """
     return next((name for rule in rules if (name := rule.apply(subject)) is not None), None)

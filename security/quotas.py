@@ -1,15 +1,17 @@
-"""How fast a client may be, and how long it must wait if it was faster (KIP-13, KIP-55, KIP-546, KIP-599, KIP-612).
+"""Client quotas: which rate limit applies, and how long a client must wait after exceeding it.
 
-The first of these limits that exists applies. Clients for which it is the same one share it, except that a limit which names
-"each" is separate for each user or client id:
+See KIP-13, KIP-55, KIP-546, KIP-599 and KIP-612. The first of these limits that exists applies. Clients with the same limit share
+it, except that a limit which names "each" is separate for each user or client id:
 
     user A, client id B             user A, each client id          user A
     each user, client id B          each user, each client id       each user
     client id B                     each client id
 
-Each client has a reserve of ten seconds' worth, which comes back at the rate of the limit. Kafka adds up the last eleven seconds
-instead, except for changes of partitions (KIP-599). There, a burst is forgotten as a whole after eleven seconds, so that a client
-which is always too fast sends ten seconds' worth at once again and again.
+Each client has a burst reserve of ten seconds' worth, which refills at the rate of the limit. For example, with a limit of 1
+MB/s, an idle client that sends 12 MB at once must wait 2 s. If it then sends another 1 MB, it must wait 1 s.
+
+Kafka adds up the last eleven seconds instead, except for partition mutations (KIP-599). It forgets a whole burst after eleven
+seconds, so a client that is always too fast repeatedly sends ten seconds' worth at once.
 """
 
 from collections import OrderedDict
@@ -23,20 +25,20 @@ from quorumlog.wire.values import Value
 
 BURST_S = 10.0  # what Kafka allows at first with its defaults of quota.window.size.seconds and quota.window.num
 BURST_OF_MUTATIONS_S = 11.0
-REMEMBERED_MAX = 20_000  # rates, and limits: at most about 40 MB
+REMEMBERED_MAX = 20_000  # entries in each of the two tables of `Usage`: at most about 40 MB
 
 Quotas = Map[QuotaEntity, Map[str, float]]
 
 
 class Limit(Value, frozen=True):
-    """`sharers` has the parts of a client's name that distinguish its rate from that of other clients."""
+    """A rate limit, and the clients that share it. The usage of clients with equal `sharers` is added up."""
 
     value: float
     sharers: QuotaEntity
 
 
 def limit_of_client(quotas: Quotas, key: str, user: str, client_id: str) -> Limit | None:
-    """The limit that applies, by the order above."""
+    """Return the most specific limit of the quota `key` for this user and client id, or None if there is none."""
     by_client, by_user, by_both = QuotaEntity(None, client_id), QuotaEntity(user), QuotaEntity(user, client_id)
     for entity, sharers in (
         (by_both, by_both),
@@ -54,7 +56,7 @@ def limit_of_client(quotas: Quotas, key: str, user: str, client_id: str) -> Limi
 
 
 def limit_of_address(quotas: Quotas, key: str, ip: str) -> Limit | None:
-    """That of the address itself, or else the one for each address."""
+    """Return the limit of the quota `key` for this IP address, or else the default for addresses, or None."""
     for named in (ip, DEFAULT_ENTITY):
         if (value := _value(quotas, QuotaEntity(ip=named), key)) is not None:
             return Limit(value, QuotaEntity(ip=ip))
@@ -67,20 +69,21 @@ def _value(quotas: Quotas, entity: QuotaEntity, key: str) -> float | None:
 
 
 class Reserve:
-    """A client may use what is left of it. The last request may take more; then the next one has to wait."""
+    """A token bucket that allows bursts above a rate limit. One request may overdraw it; the next one must then wait."""
 
     __slots__ = ("_at", "_burst_s", "_taken_s")
 
     def __init__(self, burst_s: float) -> None:
-        """`burst_s`: the reserve lasts for so many seconds at the rate of the limit."""
+        """Start with a full reserve, which holds `burst_s` seconds' worth at the rate of the limit."""
         self._burst_s = burst_s
         # In seconds at the rate of the limit: a lower limit must not make clients wait for what the former one allowed.
         self._taken_s, self._at = 0.0, 0.0
 
     def use(self, amount: float, limit: float, now: float, wait_max_s: float = inf) -> float:
-        """Returns the time after which no more is taken than there is; if negative, for how long the reserve lasts.
+        """Charge `amount` to the reserve, and return the seconds until it is no longer overdrawn.
 
-        What would need a wait of more than `wait_max_s` is forgiven. A negative amount takes back one of the same time.
+        A negative result is the remaining reserve, in seconds. Debt that needs a wait of more than `wait_max_s` is forgiven. A
+        negative `amount` refunds a charge made at the same `now`.
         """
         taken_s = max(0.0, self._taken_s - (now - self._at)) + amount / limit
         self._taken_s, self._at = min(taken_s, self._burst_s + wait_max_s), now
@@ -89,19 +92,22 @@ class Reserve:
 
 @dataclass(slots=True)
 class Usage:
-    """Owned by the node: what clients with a limit have used. When there are too many, the longest idle one is forgotten."""
+    """The quota usage of all clients that have a limit, with a cache of their limits.
+
+    The node owns it. If there are too many clients, the least recently active one is forgotten.
+    """
 
     quotas: Quotas = field(default_factory=Map)
     _limits: dict[tuple[str, str, str], Limit | None] = field(default_factory=dict)
     _used: OrderedDict[tuple[str, QuotaEntity], Reserve] = field(default_factory=OrderedDict)
 
     def change(self, quotas: Quotas) -> None:
-        """New limits apply at once. What is left of a reserve keeps its share of it."""
+        """Replace the quotas, with immediate effect. Each reserve keeps the same remaining fraction."""
         self.quotas = quotas
         self._limits.clear()
 
     def limit(self, key: str, name: str, client_id: str = "") -> Limit | None:
-        """The limit of a client; `name` is its user, or its address if the quota is one of addresses."""
+        """Return a client's limit for the quota `key`, if any. `name` is the user, or the IP address for an address quota."""
         # A client chooses its id, and could fill the memory with long ones.
         requested = _, name, client_id = key, name[:NAME_LENGTH_MAX], client_id[:NAME_LENGTH_MAX]
         if requested in self._limits:
@@ -116,7 +122,10 @@ class Usage:
         return found
 
     def use(self, key: str, limit: Limit, amount: float, now: float, wait_max_s: float = inf) -> float:
-        """Returns the time for which the client must wait, at most `wait_max_s`. It need not if that is 0 or less."""
+        """Charge `amount` to the limit, and return the seconds that the client must wait, at most `wait_max_s`.
+
+        A result of 0 or less means no wait.
+        """
         used = self._used.get((key, limit.sharers))
         if used is None:
             used = Reserve(BURST_OF_MUTATIONS_S if key == CONTROLLER_MUTATION_RATE else BURST_S)

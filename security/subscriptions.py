@@ -1,4 +1,4 @@
-"""The owner of a push subscription. A gateway reads with its own permissions, but only while the owner could read the same.
+"""Authorization of push subscriptions. A gateway reads with its own permissions, but only while the owner may read, too.
 
 The setting `owner` has the principal (percent-encoded), its address, and the word `account` if it is a user of the cluster.
 """
@@ -17,13 +17,16 @@ from .principal import Principal
 
 
 def owner_of(client: Client, image: Image) -> str:
-    """The value of the setting for a subscription of this client."""
+    """Return the value of the setting `owner` for a subscription that this client owns."""
     owner = f"{quote(str(client.principal), safe=':=,@')} {client.host}"
     return f"{owner} account" if _has_account(client.principal, image) else owner
 
 
 def why_denied(authorizer: Authorizer, name: str, given: Mapping[str, str]) -> str | None:
-    """None if the owner may read, or if there is none."""
+    """Return the reason why the owner of subscription `name`, with the settings `given`, may not read its topic or group.
+
+    Return None if the owner may read, if there is no owner, or if authorization is off.
+    """
     if OWNER not in given or not authorizer.is_enforced:
         return None
     principal, host, *account = given[OWNER].split()
@@ -38,7 +41,10 @@ def why_denied(authorizer: Authorizer, name: str, given: Mapping[str, str]) -> s
 
 
 def state_of(authorizer: Authorizer, name: str, given: Mapping[str, str]) -> str:
-    """`denied` is never stored, so it ends when the permission returns. Gateways of all versions push only what is `running`."""
+    """Return a subscription's effective state: the stored one, or `denied` if it is running and its owner may not read.
+
+    `denied` is never stored, so it ends when the permission returns. Gateways of all versions push only in the state `running`.
+    """
     state = given.get(STATE, PAUSED)
     return DENIED if state == RUNNING and why_denied(authorizer, name, given) else state
 

@@ -1,4 +1,4 @@
-"""What tenants change in the rules of `authorizer.py`. A matching DENY and the super users keep their precedence.
+"""Tenant isolation, on top of the rules of `authorizer.py`. A matching DENY and the super users keep their precedence.
 
     a tenant's user, a name with its prefix      allowed
     a tenant's user, another topic               reading, if an ACL names this user and not all topics
@@ -23,20 +23,22 @@ READING = frozenset((Operation.READ, Operation.DESCRIBE, Operation.DESCRIBE_CONF
 
 
 class Relation(Enum):
-    """Of a client to a resource."""
+    """The relation of a client to a resource, in terms of the tenants to which they belong."""
 
     NONE = auto()  # neither belongs to a tenant
-    OWNER = auto()
+    OWNER = auto()  # both belong to the same tenant
     GUEST = auto()  # a tenant's user, outside its prefix
-    OUTSIDER = auto()  # another user, and something of a tenant or of all
+    OUTSIDER = auto()  # a user of no tenant, and a tenant's resource or one that affects all tenants
 
 
 def tenant_of(tenants: Tenants, principal: str) -> Tenant | None:
+    """Return the tenant to which a principal such as `User:alice` belongs, or None."""
     kind, _, name = principal.partition(":")
     return tenants.by_user.get(name) if kind == USER else None
 
 
 def relation_of(tenants: Tenants, principal: str, resource_type: ResourceType, name: str) -> Relation:
+    """Classify the principal as owner, guest or outsider of the resource, or return NONE if no tenant is involved."""
     owner_of = tenants.owner_of_transactions if resource_type is ResourceType.TRANSACTIONAL_ID else tenants.owner
     own, owner = tenant_of(tenants, principal), owner_of(name) if resource_type in PREFIXED else None
     if own is None:
@@ -46,7 +48,11 @@ def relation_of(tenants: Tenants, principal: str, resource_type: ResourceType, n
 
 
 def rules_that_count(about: Iterable[Acl], relation: Relation, operation: Operation) -> list[Acl]:
-    """Of the rules about a resource, if the client or the resource belongs to a tenant."""
+    """Filter a resource's ACLs down to those that apply if the client or the resource belongs to a tenant.
+
+    Every DENY applies. An ALLOW must name a specific user. For a guest, it must also be about reading a topic, and not about all
+    topics.
+    """
 
     def grants(acl: Acl) -> bool:
         is_shared = acl.resource_type is ResourceType.TOPIC and operation in READING and acl.resource_name != WILDCARD

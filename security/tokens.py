@@ -19,34 +19,35 @@ from .principal import USER
 
 ID_BYTES, SIGNATURE_BYTES = 16, 48
 RENEWERS_MAX = 100
-SECRET_LENGTH_MIN = 32  # the owner of one token could find a short one by trying, and forge the tokens of others
+SECRET_LENGTH_MIN = 32  # the owner of one token could brute-force a shorter secret, and forge the tokens of others
 
 
 class TokenLifetimes(Value, frozen=True):
-    """Each in milliseconds."""
+    """The upper limits on the lifetime of a delegation token, in milliseconds."""
 
-    whole: int  # however often the token is renewed
-    renewal: int  # until it must have been renewed
+    whole: int  # total lifetime, however often the token is renewed
+    renewal: int  # time from its creation or last renewal until it expires
 
 
 def new_token_id(random: bytes) -> str:
-    """It begins with a letter: a command line would take a dash for an option."""
+    """Make a token id from 16 random bytes. It begins with a letter, because a command line would take a dash for an option."""
     return token_id_of(bytes([random[0] & 0x7F]) + random[1:])
 
 
 def token_id_of(identity: bytes) -> str:
+    """Encode the 16 bytes of a token's identity as its id, in URL-safe base64 without padding."""
     assert len(identity) == ID_BYTES, identity
     return base64.urlsafe_b64encode(identity).decode().rstrip("=")
 
 
 def hmac_of(secret: str, token_id: str) -> bytes:
-    """A client that has it can authenticate as the token's owner."""
+    """Derive a token's HMAC from the cluster's secret. A client that has the HMAC can authenticate as the token's owner."""
     identity = base64.urlsafe_b64decode(token_id + "==")
     return identity + hmac.digest(secret.encode(), token_id.encode(), "sha512")[:SIGNATURE_BYTES]
 
 
 def find(tokens: Mapping[str, DelegationToken], secret: str, code: bytes) -> tuple[str, DelegationToken]:
-    """The token with this HMAC. Raises DELEGATION_TOKEN_NOT_FOUND."""
+    """Return the id and the token whose HMAC is `code`. Raise DELEGATION_TOKEN_NOT_FOUND if there is none."""
     token_id = token_id_of(code[:ID_BYTES]) if len(code) == ID_BYTES + SIGNATURE_BYTES else ""
     if token_id not in tokens or not hmac.compare_digest(hmac_of(secret, token_id), code):
         raise ClusterError(ErrorCode.delegation_token_not_found, "there is no delegation token with this HMAC")
@@ -54,11 +55,15 @@ def find(tokens: Mapping[str, DelegationToken], secret: str, code: bytes) -> tup
 
 
 def password_of(code: bytes) -> str:
+    """Encode a token's HMAC in base64, as the password for SCRAM."""
     return base64.b64encode(code).decode()
 
 
 def is_party(token: DelegationToken, principal: str) -> bool:
-    """Whether the principal may renew and expire the token, and read its HMAC."""
+    """Return whether the principal is the token's owner, requester or a renewer.
+
+    These may renew and expire the token, and read its HMAC.
+    """
     return principal in (token.owner, token.requester, *token.renewers)
 
 
@@ -67,14 +72,17 @@ def is_valid(token: DelegationToken, now_ms: int) -> bool:
 
 
 def expired(tokens: Mapping[str, DelegationToken], now_ms: int) -> list[str]:
-    """The ids, in order."""
+    """Return the sorted ids of the tokens that have expired."""
     return sorted(token_id for token_id, token in tokens.items() if not is_valid(token, now_ms))
 
 
 def new_token(
     *, owner: str, requester: str, renewers: tuple[str, ...], lifetime_ms: int, limits: TokenLifetimes, now_ms: int
 ) -> DelegationToken:
-    """A lifetime of 0 or less stands for the longest. Raises INVALID_PRINCIPAL_TYPE, or POLICY_VIOLATION."""
+    """Create a delegation token whose lifetime is capped by `limits`. A `lifetime_ms` of 0 or less means the maximum.
+
+    Raise INVALID_PRINCIPAL_TYPE if the owner or a renewer is not a user, and POLICY_VIOLATION for too many renewers.
+    """
     if len(renewers) > RENEWERS_MAX:
         raise ClusterError(ErrorCode.policy_violation, f"{len(renewers)} renewers; at most {RENEWERS_MAX} are allowed")
     for principal in (owner, *renewers):
@@ -86,14 +94,21 @@ def new_token(
 
 
 def renewed(token: DelegationToken, *, by: str, period_ms: int, limits: TokenLifetimes, now_ms: int) -> DelegationToken:
-    """Raises the ClusterError that refuses it."""
+    """Return a copy of the token that expires `period_ms` from now, within its limits. 0 or less means the longest period.
+
+    Raise ClusterError if the principal `by` may not renew the token, or if it has expired.
+    """
     _check_change(token, by, now_ms)
     period_ms = min(period_ms, limits.renewal) if period_ms > 0 else limits.renewal
     return replace(token, expires_ms=min(token.max_ms, now_ms + period_ms))
 
 
 def expiring(token: DelegationToken, *, by: str, period_ms: int, now_ms: int) -> DelegationToken | None:
-    """The token with another end; None: it ends now. Raises the ClusterError that refuses it."""
+    """Return a copy of the token that expires `period_ms` from now, at the latest at the end of its maximum lifetime.
+
+    Return None for a negative period: the token ends now. Raise ClusterError if the principal `by` may not change the token, or
+    if the period is not negative and the token has expired.
+    """
     if period_ms < 0 and is_party(token, by):
         return None
     _check_change(token, by, now_ms)
@@ -101,6 +116,7 @@ def expiring(token: DelegationToken, *, by: str, period_ms: int, now_ms: int) ->
 
 
 def _check_change(token: DelegationToken, by: str, now_ms: int) -> None:
+    """Raise ClusterError if the principal may not renew or expire the token, or if the token has expired."""
     if not is_party(token, by):
         raise ClusterError(ErrorCode.delegation_token_owner_mismatch, f"{by} neither owns nor renews this delegation token")
     if not is_valid(token, now_ms):

@@ -1,4 +1,4 @@
-"""The words of ACLs in one place, for programs that call `authorizer.decide`."""
+"""Re-exports of the ACL types and constants, for programs that call `authorizer.decide`."""
 
 from quorumlog.metadata.access.entries import Acl
 from quorumlog.metadata.access.requests import AclFilter

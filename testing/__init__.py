@@ -1,4 +1,4 @@
-"""Clusters for the tests of a service, with faults on request. docs/testing.md is the guide.
+"""Clusters for the tests of a service, with fault injection. docs/testing.md is the guide.
 
 `Cluster` runs its nodes in this process, `LocalCluster` as processes. pytest imports this package in every run, for the plugin
 (plugin.py). Therefore each name is imported only when it is used.
@@ -67,7 +67,7 @@ def __getattr__(name: str) -> object:
     if name not in _MODULES:
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
     was_collecting = gc.isenabled()
-    gc.disable()  # the modules of a node leave hardly any garbage, and the searches for it would slow their import
+    gc.disable()  # the modules of a node leave hardly any garbage, and collections would slow their import
     try:
         return getattr(import_module(f"quorumlog.{_MODULES[name]}"), name)
     finally:

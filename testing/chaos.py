@@ -1,4 +1,4 @@
-"""Faults that are drawn from a seed, one after the other, while a test runs."""
+"""Injection of random faults, one at a time and chosen by a seed, while a test runs."""
 
 import random
 import threading
@@ -17,6 +17,8 @@ CALM_S = (0.2, 0.6)  # after the cluster has settled, until the next fault
 
 @dataclass(frozen=True, slots=True)
 class Fault:
+    """A kind of fault: the functions that begin and end it on a node, and the range of its duration."""
+
     begin: Callable[[Cluster, int], object]
     end: Callable[[Cluster, int], object]
     lasts_s: tuple[float, float]  # a silent node loses its partitions after 2 s: some faults are shorter than that, some longer
@@ -37,6 +39,8 @@ FAULTS: Mapping[str, Fault] = {
 
 @dataclass(frozen=True, slots=True)
 class Step:
+    """One planned fault: its kind, its node, its duration, and the pause before the next fault."""
+
     fault: str
     node_id: int
     lasts_s: float
@@ -44,6 +48,7 @@ class Step:
 
 
 def drawn_steps(seed: int, faults: Sequence[str], node_count: int) -> Iterator[Step]:
+    """Yield an endless sequence of random faults, which is the same for the same arguments."""
     rng = random.Random(seed)
     while True:
         fault = rng.choice(faults)
@@ -51,13 +56,17 @@ def drawn_steps(seed: int, faults: Sequence[str], node_count: int) -> Iterator[S
 
 
 class Chaos:
-    """Within its `with` block, one node at a time has a fault. The first one begins before the block, the last ends with it.
+    """A context manager that injects random faults into a cluster, on one node at a time.
 
-    A seed repeats the faults, their nodes and their durations. It cannot repeat the timing of the clients' threads.
+    The first fault begins before the `with` block, and the last one ends with it. The same seed repeats the faults, their nodes
+    and their durations. It cannot repeat the timing of the clients' threads.
     """
 
     def __init__(self, cluster: Cluster, faults: str = "kill,pause", *, seed: int | None = None) -> None:
-        """`faults`: some of kill, restart, pause, isolate and slow, separated by commas. Raises LocalClusterError."""
+        """Choose the kinds of faults and the seed. Without a seed, a random one is used.
+
+        `faults` is a comma-separated list of kill, restart, pause, isolate and slow. Any other name raises LocalClusterError.
+        """
         names = [name.strip() for name in faults.split(",")]
         if unknown := [name for name in names if name not in FAULTS]:
             raise LocalClusterError(f"there is no fault {unknown[0]!r}; there are {', '.join(FAULTS)}")
@@ -88,6 +97,7 @@ class Chaos:
         return step
 
     def _run(self, step: Step) -> None:
+        """End the current fault after its duration, wait for the cluster to settle, and begin the next, until the block exits."""
         while True:
             began = time.monotonic()
             self._is_over.wait(step.lasts_s)

@@ -1,4 +1,4 @@
-"""A local cluster as a context manager, with its faults on call."""
+"""`LocalCluster`: a cluster of node processes for tests, with methods that inject faults."""
 
 import atexit
 import signal
@@ -16,14 +16,14 @@ from quorumlog.local.scratch import ScratchDirectory
 
 
 class LocalCluster(Controls):
-    """Real node processes on free ports of this machine, all up and ready within the `with` block.
+    """A cluster of real node processes on free ports of this machine, which is ready within the `with` block.
 
         with LocalCluster(nodes=3, settings={"num_partitions": 6}) as cluster:
             producer = Producer({"bootstrap.servers": cluster.bootstrap_servers})
             cluster.kill(1)
 
-    No process outlives the block, nor this process, however it ends. A directory that was given keeps its data, so that a
-    later LocalCluster finds it again; without one the data goes with the block. If the block fails, the exception ends in
+    No process outlives the block, nor this process, however it ends. A given `directory` keeps its data, so that a
+    later LocalCluster can reuse it; otherwise the data is deleted after the block. If the block fails, the exception ends in
     the last lines of each node's log. Its methods raise quorumlog.testing.LocalClusterError.
     """
 
@@ -38,9 +38,13 @@ class LocalCluster(Controls):
         node_command: Sequence[str] | None = None,
         restore_from: str | None = None,
     ) -> None:
-        """`nodes` is 3 unless the directory holds a cluster; `settings` go to every node, over TEST_SETTINGS. In them,
-        `{node_id}` is its id and `{kafka}` its address in `bootstrap_servers`. `node_command` runs another program.
-        `restore_from` is the `remote_storage_url` of an earlier cluster; this one needs another in `settings`."""
+        """Configure the cluster. Its nodes start when the `with` block is entered.
+
+        `nodes` is 3 unless `directory` already holds a cluster. `settings` apply to every node and override TEST_SETTINGS. In
+        their values, `{node_id}` is the node's id and `{kafka}` its address in `bootstrap_servers`. `node_command` runs another
+        program as the node. `restore_from` is the `remote_storage_url` of an earlier cluster; this cluster needs a different one
+        in `settings`.
+        """
         super().__init__()
         self._node_count = nodes
         self._given_directory = Path(directory) if directory is not None else None
@@ -72,7 +76,7 @@ class LocalCluster(Controls):
         return self
 
     def close(self) -> None:
-        """End every process: at once where the data goes too, cleanly where it stays. Fine if they have ended already."""
+        """Stop all nodes: cleanly if the data directory is kept, otherwise by killing them. It is safe to call this twice."""
         running, self._running = self._running, None
         if running is None:
             return
@@ -104,38 +108,38 @@ class LocalCluster(Controls):
 
     @property
     def nodes(self) -> list[LocalNode]:
-        """Addresses, data directory and log file of every node, by ascending id."""
+        """The addresses, data directory and log file of every node, by ascending id."""
         return self._processes.nodes
 
     def status(self) -> list[NodeStatus]:
-        """Which nodes are ready, running, paused or stopped right now."""
+        """Return the current status of each node: ready, running, paused or stopped."""
         return self._processes.status()
 
     def states(self) -> dict[int, str]:
         return {status.node.node_id: status.state for status in self.status()}
 
     def pid(self, node_id: int) -> int | None:
-        """The pid of a node's process, or None if it does not run."""
+        """Return the process id of a node, or None if it is not running."""
         return self._processes.pid(node_id)
 
     def kill(self, node_id: int) -> None:
-        """SIGKILL, as a crash of the process; returns when it is gone."""
+        """Crash a node with SIGKILL, and wait until its process has exited."""
         self._processes.signal(node_id, signal.SIGKILL)
 
     def stop(self, node_id: int) -> None:
-        """SIGTERM: a clean stop, which hands over leadership first; returns when the process is gone."""
+        """Stop a node cleanly with SIGTERM, and wait until its process has exited. The node hands over leadership first."""
         self._processes.signal(node_id, signal.SIGTERM)
 
     def pause(self, node_id: int) -> None:
-        """SIGSTOP: the node stands still with its connections open, as one that a long pause or a swap storm holds."""
+        """Freeze a node with SIGSTOP. Its connections stay open, as during a long pause or heavy swapping."""
         self._processes.signal(node_id, signal.SIGSTOP)
 
     def resume(self, node_id: int) -> None:
-        """SIGCONT: the node goes on where it stood, not knowing that time has passed."""
+        """Let a paused node continue, with SIGCONT."""
         self._processes.signal(node_id, signal.SIGCONT)
 
     def start(self, node_id: int, *, wait: bool = True) -> None:
-        """Start a node that was killed or stopped, on its data, and (with `wait`) wait until it is ready."""
+        """Start a killed or stopped node with its existing data. With `wait`, wait until it is ready."""
         self._processes.start(node_id, timeout_s=self._ready_timeout_s, wait=wait)
 
     def wait_ready(self, node_ids: Iterable[int] | None = None, *, timeout_s: float = 60) -> None:
@@ -143,10 +147,11 @@ class LocalCluster(Controls):
         self._processes.wait_ready(None if node_ids is None else list(node_ids), timeout_s=timeout_s)
 
     def log(self, node_id: int) -> str:
-        """All that a node has written to its output, over all its starts."""
+        """Return everything that a node has written to its output, across all its restarts."""
         return self._processes.node(node_id).log_file.read_text(errors="replace")
 
     def _available(self) -> list[int]:
+        """Return the ids of the nodes that are neither stopped nor paused, the ready ones first."""
         states = self.states()
         return [node_id for wanted in ("ready", "running") for node_id, state in states.items() if state == wanted]
 

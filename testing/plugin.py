@@ -73,14 +73,14 @@ def _configured_scope(fixture_name: str, config: pytest.Config) -> Any:
 
 @pytest.fixture(scope=_configured_scope)
 def quorumlog_shared(pytestconfig: pytest.Config) -> Iterator[Cluster]:
-    """The cluster that tests share, for fixtures that live longer than a test. Each worker of xdist has its own."""
+    """Provide the cluster that tests share, for fixtures that outlive a test. Each xdist worker has its own."""
     with _new_cluster(pytestconfig) as cluster:
         yield cluster
 
 
 @pytest.fixture
 def quorumlog(request: pytest.FixtureRequest) -> Iterator[Cluster]:
-    """A cluster in this process. After the test it is healed, and the test's topics are deleted."""
+    """Provide a cluster that runs in this process. After the test, its faults are ended and the test's topics are deleted."""
     from quorumlog.testing.sharing import borrowed
 
     if marker := request.node.get_closest_marker("quorumlog"):
@@ -93,13 +93,13 @@ def quorumlog(request: pytest.FixtureRequest) -> Iterator[Cluster]:
 
 @pytest.fixture
 def quorumlog_topic(quorumlog: Cluster) -> str:
-    """The name of a new, empty topic."""
+    """Create an empty topic, and provide its name."""
     return quorumlog.create_topic()
 
 
 @pytest.fixture
 def quorumlog_history(quorumlog: Cluster) -> History:
-    """Makes clients that record what they do. The test fails if a record was lost, is there twice, or is out of order."""
+    """Provide a factory of recording clients. The test fails if a record was lost, duplicated or reordered."""
     from quorumlog.testing import History
 
     return History(quorumlog)
@@ -107,7 +107,7 @@ def quorumlog_history(quorumlog: Cluster) -> History:
 
 @pytest.fixture
 def quorumlog_cluster(request: pytest.FixtureRequest) -> Iterator[LocalCluster]:
-    """A cluster of real node processes, three unless the marker `quorumlog` says otherwise, for one test."""
+    """Provide a cluster of real node processes for one test. It has three nodes unless the marker `quorumlog` says otherwise."""
     from quorumlog.testing import LocalCluster
 
     marker = request.node.get_closest_marker("quorumlog")
@@ -117,7 +117,10 @@ def quorumlog_cluster(request: pytest.FixtureRequest) -> Iterator[LocalCluster]:
 
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_call(item: pytest.Item) -> Generator[None, None, None]:
-    """Faults and the verdict belong to the test itself: fixtures are set up without faults, and an anomaly is a failure."""
+    """Run the test with the faults of its marker `quorumlog_chaos`, and then check its recorded history.
+
+    Both happen in the call phase, so that fixtures are set up without faults, and an anomaly counts as a test failure.
+    """
     __tracebackhide__ = True
     chaos = _new_chaos(item)
     with chaos or nullcontext():
@@ -139,6 +142,7 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestR
 def _new_cluster(
     config: pytest.Config, nodes: int | None = None, settings: dict[str, object] | None = None, **options: Any
 ) -> Cluster:
+    """Create an in-process cluster from pytest's configuration. The arguments override that configuration."""
     from quorumlog.testing import Cluster
 
     assignments = (line.partition("=") for line in config.getini("quorumlog_settings"))
@@ -148,7 +152,7 @@ def _new_cluster(
 
 
 def _directory_name(test: str) -> str:
-    """A long name keeps its end. A checksum of the whole name keeps it apart from others."""
+    """Convert a test id to a directory name. A long name keeps its end, after a checksum of the whole name."""
     from zlib import crc32
 
     name = re.sub(r"\W+", "-", test).strip("-").encode()
@@ -158,6 +162,7 @@ def _directory_name(test: str) -> str:
 
 
 def _new_chaos(item: pytest.Item) -> Chaos | None:
+    """Create and stash the `Chaos` for a test with the marker `quorumlog_chaos`. Return None for other tests."""
     if (marker := item.get_closest_marker("quorumlog_chaos")) is None:
         return None
     if (cluster := _fixture(item, "quorumlog")) is None:
@@ -170,6 +175,7 @@ def _new_chaos(item: pytest.Item) -> Chaos | None:
 
 
 def _sections(item: pytest.Item) -> Iterator[tuple[str, str]]:
+    """Yield the titles and texts for a failed test's report: the end of each node's log, and how to repeat the faults."""
     clusters = (_fixture(item, name) for name in ("quorumlog_cluster", "quorumlog", "quorumlog_shared"))
     # A project can have a fixture of its own with such a name, and a test can close its cluster.
     if cluster := next((one for one in clusters if getattr(one, "is_up", False)), None):
@@ -184,5 +190,5 @@ def _sections(item: pytest.Item) -> Iterator[tuple[str, str]]:
 
 
 def _fixture(item: pytest.Item, name: str) -> Any:
-    """Its value; None if the test does not use it."""
+    """Return the value of a test's fixture, or None if the test does not use it."""
     return (getattr(item, "funcargs", None) or {}).get(name)

@@ -1,4 +1,4 @@
-"""One cluster for several tests, each of which finds it without the faults, topics and consumers of the others."""
+"""Sharing of one cluster among tests, so that no test sees the faults, topics or consumers of another."""
 
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
@@ -10,7 +10,7 @@ from quorumlog.local.memory.cluster import Cluster
 
 @contextmanager
 def borrowed(cluster: Cluster) -> Iterator[Cluster]:
-    """After the block, the cluster is healed, and has none of the topics and group members that came in the block."""
+    """Lend a shared cluster to a `with` block. Afterwards, end all faults, and remove the block's topics and group members."""
     topics, members = set(cluster.topics()), set(cluster.group_members())
     try:
         yield cluster
@@ -23,7 +23,7 @@ def borrowed(cluster: Cluster) -> Iterator[Cluster]:
 
 
 class ClusterMixin(TestCase):
-    """For unittest: `self.cluster` runs as long as the tests of the class. Name it before other base classes."""
+    """A unittest mixin that provides `self.cluster`, shared by the tests of the class. List it before other base classes."""
 
     cluster: ClassVar[Cluster]
     cluster_nodes: ClassVar[int] = 3

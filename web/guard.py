@@ -1,4 +1,4 @@
-"""Checks each request before the application gets it. It keeps other sites out, also from a server on loopback without a login.
+"""Middleware that rejects requests from other sites, which also protects a server on loopback without a login.
 
 Host      A foreign site can point its own name at this address (DNS rebinding). It cannot do so with an IP address.
 Origin    A foreign page can make a browser send requests here (CSRF). The browser says so in Sec-Fetch-Site, or in Origin.
@@ -24,7 +24,10 @@ ErrorHandler = Callable[[Request, Exception], Awaitable[Response]]  # reports an
 
 
 class Guard(ABC):
-    """ASGI middleware. The console and the gateway add their limits for bodies, and their ways to find a request's login."""
+    """ASGI middleware that rejects unknown host names and cross-site requests, and adds security headers to responses.
+
+    The subclasses of the console and the gateway add their limits for bodies, and find a request's login.
+    """
 
     program: str  # its name in messages
     refusals: tuple[type[Exception], ...] = (HttpError,)  # the errors of `_serve` that get a response
@@ -58,15 +61,16 @@ class Guard(ABC):
         """Check the body and the login, and call the application."""
 
     def _allows_other_site(self, request: Request) -> bool:
-        """Whether a page of another site may send this request."""
+        """Return whether a page of another site may send this request."""
         return False
 
     def _more_headers(self, request: Request) -> Mapping[str, str]:
+        """Return the headers to add to the response, beyond `HEADERS`."""
         return {}
 
 
 def foreign_name(headers: Headers, host_names: Iterable[str]) -> str | None:
-    """The name in the header Host, unless it is localhost, an IP address or one of these."""
+    """Return the name in the Host header if it is not allowed, or None for localhost, an IP address or one of `host_names`."""
     name = ""
     try:
         name = (urlsplit(f"//{headers.get('host', '')}").hostname or "").rstrip(".")
@@ -78,7 +82,10 @@ def foreign_name(headers: Headers, host_names: Iterable[str]) -> str | None:
 
 
 def is_from_other_site(headers: Headers) -> bool:
-    """A program that is no browser sends neither header."""
+    """Return whether Sec-Fetch-Site or Origin shows that a page of another origin sent the request.
+
+    Clients that are not browsers send neither header, so the result for them is False.
+    """
     site, origin = headers.get("sec-fetch-site"), headers.get("origin")
     if site is not None:
         return site not in ("same-origin", "none")

@@ -1,7 +1,7 @@
-"""What a setting is: a name, a type, a default, bounds, a sentence, and the layers that its value comes from.
+"""The definition, validation and description of a setting, and the layers from which its value comes.
 
-A topic's value is the first that is given of: the topic itself, this broker, all brokers (both dynamic, in the image), this
-broker's static configuration, the default. `topic.py` and `broker.py` hold the two tables.
+A topic's value comes from the first of these layers that has one: the topic itself, this broker, all brokers (both dynamic, in
+the image), this broker's static configuration, the default. `topic.py` and `broker.py` hold the two tables of settings.
 """
 
 import re
@@ -26,7 +26,7 @@ DECIMAL = re.compile(r"[0-9]*\.?[0-9]+([eE]-?[0-9]{1,3})?|[0-9]+\.")
 
 
 class SettingType(IntEnum):
-    """With Kafka's numbers (DescribeConfigs v3)."""
+    """The data type of a setting, numbered as in Kafka's DescribeConfigs v3."""
 
     UNKNOWN = 0
     BOOLEAN = 1
@@ -39,7 +39,7 @@ class SettingType(IntEnum):
 
 
 class SettingSource(IntEnum):
-    """With Kafka's numbers (DescribeConfigs v1)."""
+    """The layer from which a setting's value comes, numbered as in Kafka's DescribeConfigs v1."""
 
     TOPIC = 1
     BROKER = 2
@@ -52,26 +52,29 @@ class SettingSource(IntEnum):
 
 @dataclass(frozen=True, slots=True)
 class Setting:
-    """`broker_name` is what brokers call it, who give its default; for a broker's own setting that is the name itself."""
+    """The definition of one setting: its name, type, default, documentation and allowed values.
+
+    `broker_name` names the broker setting that supplies the default. For a broker's own setting, it equals `name`.
+    """
 
     name: str
     type: SettingType
     default: str
     documentation: str
     broker_name: str = ""  # "" where only topics have it
-    bare: bool = False  # brokers have no value of their own accord: Kafka takes the default from another setting, or does without
+    bare: bool = False  # the broker setting has no default: Kafka takes it from another setting, or has none
     least: int = 0
     most: int = LONG_MAX
-    gaps: tuple[int, ...] = ()  # between the bounds, and yet not allowed
+    gaps: tuple[int, ...] = ()  # values between `least` and `most` that are not allowed
     choices: tuple[str, ...] = ()
-    may_be_empty: bool = False  # a LIST of choices, of which none needs to be chosen
-    pattern: str = ""  # that a STRING, or each part of a LIST, must match where there are no choices
+    may_be_empty: bool = False  # a LIST of choices may have no element
+    pattern: str = ""  # without choices: the regular expression that a STRING, or each part of a LIST, must match
     form: str = ""  # the pattern in words
     read_only: bool = False  # cannot be altered while a broker runs
-    cluster_only: bool = False  # the controller obeys it: one value for all brokers, or none
+    cluster_only: bool = False  # the controller uses it, so it can be set only for all brokers together
 
     def parse(self, text: str) -> Value:
-        """The value in its type. Raises INVALID_CONFIG, naming what is allowed."""
+        """Validate the text and convert it to the setting's type. Raise INVALID_CONFIG, naming the allowed values."""
         match self.type:
             case SettingType.INT | SettingType.SHORT | SettingType.LONG:
                 return self._parse_number(text)
@@ -83,7 +86,7 @@ class Setting:
                 return self._parse_choice(text)
 
     def value_of(self, text: str) -> Value:
-        """The value in its type, of a text that was checked before it was stored, or by a node at its start."""
+        """Convert text to the setting's type without validation. It was validated before it was stored, or at node start."""
         match self.type:
             case SettingType.INT | SettingType.SHORT | SettingType.LONG:
                 return int(text)
@@ -105,7 +108,7 @@ class Setting:
 
     @property
     def allowed(self) -> str:
-        """What may be given, for people."""
+        """A description of the allowed values for people, such as "true or false"."""
         match self.type:
             case SettingType.INT | SettingType.SHORT | SettingType.LONG:
                 gaps = "".join(f", but not {gap}" for gap in self.gaps)
@@ -140,6 +143,7 @@ class Setting:
         return float(digits)
 
     def _parse_choice(self, text: str) -> str:
+        """Validate a STRING or LIST against the choices, or else the pattern, and return it in normalized form."""
         parts = split_list(text) if self.type is SettingType.LIST else (text.strip(),)
         if not self.choices:
             return self._parse_pattern(text, parts)
@@ -154,6 +158,7 @@ class Setting:
         return ",".join(parts)
 
     def _refusal(self, seen: str) -> ClusterError:
+        """Build the INVALID_CONFIG error that quotes a rejected value and names the allowed ones."""
         return ClusterError(ErrorCode.invalid_config, f"{self.name} is {seen[:100]!r}; expected {self.allowed}")
 
 
@@ -181,26 +186,30 @@ def flag_setting(name: str, default: bool, documentation: str, broker_name: str 
 
 
 def choice_setting(name: str, documentation: str, *choices: str) -> Setting:
-    """The first choice is the default."""
+    """Define a string setting that must be one of `choices`. The first choice is the default."""
     return Setting(name, SettingType.STRING, choices[0], documentation, choices=choices)
 
 
 def of_brokers(settings: Iterable[Setting], **common: Any) -> dict[str, Setting]:
-    """A table of settings that belong to brokers themselves. All of them get the fields in `common`."""
+    """Build a table of broker settings by name. Each gets its own name as `broker_name`, and the fields in `common`."""
     return table_of(replace(setting, broker_name=setting.name, **common) for setting in settings)
 
 
 def split_list(text: str) -> tuple[str, ...]:
-    """The parts of a list setting, each once, in order."""
+    """Split a comma-separated value into its stripped, non-empty parts, in order and without duplicates."""
     return tuple(dict.fromkeys(part for part in (piece.strip() for piece in text.split(",")) if part))
 
 
 def table_of(settings: Iterable[Setting]) -> dict[str, Setting]:
+    """Return the settings by name, in alphabetical order."""
     return {setting.name: setting for setting in sorted(settings, key=lambda setting: setting.name)}
 
 
 def setting_named(table: Mapping[str, Setting], name: str, *, kind: str) -> Setting:
-    """Raises INVALID_CONFIG for an unknown name, listing the known ones. Programs expect Kafka's words in the message."""
+    """Look up a setting by name. Raise INVALID_CONFIG for an unknown name, listing the known ones.
+
+    The message begins with Kafka's wording, because programs expect it.
+    """
     setting = table.get(name)
     if setting is None:
         raise ClusterError(ErrorCode.invalid_config, f"Unknown {kind} config name: {name[:100]}; known are {', '.join(table)}")
@@ -209,7 +218,7 @@ def setting_named(table: Mapping[str, Setting], name: str, *, kind: str) -> Sett
 
 @dataclass(frozen=True, slots=True)
 class Synonym:
-    """One layer that gives a value."""
+    """The value that one layer gives to a setting, with the setting's name in that layer."""
 
     name: str
     value: str
@@ -218,9 +227,10 @@ class Synonym:
 
 @dataclass(frozen=True, slots=True)
 class ConfigDescription:
-    """An entry of DescribeConfigs. `synonyms` lists every layer that has a value of its own, the one that counts first.
+    """One setting in a DescribeConfigs response: its effective value, its source and its type.
 
-    If it is `sensitive`, the values of these may not be shown either.
+    `synonyms` lists every layer that has a value of its own, the effective one first. If the setting is `sensitive`, their values
+    must not be shown either.
     """
 
     name: str
@@ -237,7 +247,10 @@ class ConfigDescription:
 def layers(
     setting: Setting, image: Image, broker_defaults: Mapping[str, str], *, topic: str | None, node_id: NodeId | None
 ) -> Iterator[Synonym]:
-    """The values given for a setting, the effective one first. Without `node_id`, values of single brokers are left out."""
+    """Yield a setting's value from each layer that has one, the effective one first and the default last.
+
+    Without `node_id`, the values of single brokers are left out.
+    """
     name = setting.broker_name
     if topic is not None and setting.name in image.topic_configs.get(topic, ()):
         yield Synonym(setting.name, image.topic_configs[topic][setting.name], SettingSource.TOPIC)
@@ -251,6 +264,7 @@ def layers(
 
 
 def describe_setting(setting: Setting, layers_given: Iterable[Synonym]) -> ConfigDescription:
+    """Build a setting's DescribeConfigs entry from its layers, the first of which is the effective one."""
     given = tuple(layers_given)
     first = given[0]
     return ConfigDescription(
@@ -267,13 +281,16 @@ def describe_setting(setting: Setting, layers_given: Iterable[Synonym]) -> Confi
 
 
 def selected(table: Mapping[str, Setting], names: Iterable[str] | None) -> list[Setting]:
-    """The settings with these names in the table's order. Unknown names are skipped, as Kafka does."""
+    """Return the named settings in the table's order, or all if `names` is None. Unknown names are skipped, as in Kafka."""
     wanted = None if names is None else set(names)
     return [setting for name, setting in table.items() if wanted is None or name in wanted]
 
 
 def own_layers(setting: Setting, given: Mapping[str, str], source: SettingSource, default: str) -> Iterator[Synonym]:
-    """Of a resource that is no topic or broker: Kafka has only its own value, whose source is `source`, and the default."""
+    """Yield a setting's layers for a resource other than a topic or broker: its value in `given`, if any, then the default.
+
+    `source` is reported as the source of the given value.
+    """
     if setting.name in given:
         yield Synonym(setting.name, given[setting.name], source)
     yield Synonym(setting.broker_name or setting.name, default, SettingSource.DEFAULT)
@@ -282,6 +299,9 @@ def own_layers(setting: Setting, given: Mapping[str, str], source: SettingSource
 def describe_own(
     setting: Setting, given: Mapping[str, str], source: SettingSource, *, is_hidden: bool = False
 ) -> ConfigDescription:
-    """Of a resource that inherits nothing: a mirror, a subscription, a tenant. `source` is that of a given value."""
+    """Build a setting's DescribeConfigs entry for a resource that inherits nothing: a mirror, a subscription or a tenant.
+
+    `source` is reported as the source of a value in `given`. With `is_hidden`, the entry is sensitive and has no value.
+    """
     entry = describe_setting(setting, own_layers(setting, given, source, setting.default))
     return replace(entry, value=None if is_hidden else entry.value, sensitive=is_hidden, synonyms=())

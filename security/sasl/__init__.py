@@ -1,4 +1,4 @@
-"""How clients prove who they are: the server's side of each SASL mechanism, without I/O.
+"""Authentication of clients: the server's side of each SASL mechanism, without I/O.
 
 Change here: how a client proves who it is.
 """

@@ -1,4 +1,4 @@
-"""What the mechanisms know of users: their SCRAM credentials, and how a password becomes one (RFC 5802, section 3).
+"""The lookup of users' SCRAM credentials, and the derivation of a credential from a password (RFC 5802, section 3).
 
     salted password  PBKDF2(password, salt, iterations)     known to the client
     stored key       H(HMAC(salted password, "Client Key"))  verifies a client
@@ -28,7 +28,10 @@ NO_CREDENTIAL = ScramCredential(bytes(SALT_BYTES), b"", b"", ITERATIONS)
 
 
 class Account(Value, frozen=True):
-    """A credential, and what its owner is once it is verified. None: the account does not exist."""
+    """A SCRAM credential, and the identity that a client gets by proving it.
+
+    `authenticated` is None in a dummy account, which hides that a user does not exist.
+    """
 
     credential: ScramCredential
     authenticated: Authenticated | None
@@ -39,29 +42,40 @@ TokenCredential = Callable[[str, ScramMechanism], Account | None]  # of the dele
 
 @dataclass(frozen=True, slots=True)
 class Accounts:
-    """The users of one image. Clients do not know `secret`. It is the same on all nodes, and so is `example`: otherwise a client
-    could compare what they say of a user that does not exist.
+    """The credentials of the users and delegation tokens of one image, with dummy accounts for unknown names.
+
+    Dummy accounts are derived from `secret`, which clients do not know, and from `example`. Both are the same on all nodes.
+    Otherwise a client could detect that a user does not exist by comparing the nodes' replies.
     """
 
     credentials: Mapping[tuple[str, ScramMechanism], ScramCredential]
     secret: bytes
     token_credential: TokenCredential = lambda _token_id, _mechanism: None
-    verified: dict[bytes, ScramCredential] = field(default_factory=dict)  # by a hash of the user and the password that was right
+    verified: dict[bytes, ScramCredential] = field(
+        default_factory=dict
+    )  # cache of correct logins, by an HMAC of user and password
     example: ScramCredential = NO_CREDENTIAL
     offered: frozenset[ScramMechanism] = frozenset()  # the SCRAM mechanisms that the node offers
 
     def of_user(self, name: str, mechanism: ScramMechanism) -> Account:
-        """If there is no such user, the name may be a token's id: many clients cannot say so, as KIP-48 has it."""
+        """Return the account of this user, or else of the delegation token with this id, or else a dummy account.
+
+        Tokens are tried because many clients cannot send the extension `tokenauth` of KIP-48.
+        """
         credential = self.credentials.get((name, mechanism))
         if credential is None:
             return self.of_token(name, mechanism)
         return Account(credential, Authenticated(Principal(name), mechanism=mechanism))
 
     def of_token(self, token_id: str, mechanism: ScramMechanism) -> Account:
+        """Return the account of this delegation token, or a dummy account if there is no such valid token."""
         return self.token_credential(token_id, mechanism) or self._nobody(token_id, mechanism)
 
     def with_password(self, name: str, password: str) -> Account | None:
-        """The account of this user that has this password. Takes milliseconds if the password was not right before."""
+        """Return the user's account if the password is correct, or else None.
+
+        This takes milliseconds of CPU time, unless the same password was verified before.
+        """
         accounts = [(mechanism, self._for_password(name, mechanism)) for mechanism in ScramMechanism]
         key = hmac.digest(self.secret, f"{name}\0{password}".encode(), "sha512")
         for _, account in accounts:
@@ -77,35 +91,42 @@ class Accounts:
         return found
 
     def _for_password(self, name: str, mechanism: ScramMechanism) -> Account:
-        """A credential of a mechanism that is not offered counts only if the user has no other: it may be of an old password."""
+        """Return the account with which to compare a plain password for this mechanism, or a dummy account.
+
+        A credential of a mechanism that is not offered counts only if the user has none of an offered one: it may belong to an
+        old password.
+        """
         if mechanism not in self.offered and any((name, one) in self.credentials for one in self.offered):
             return self._nobody(name, mechanism)
         return self.of_user(name, mechanism)
 
     def _nobody(self, name: str, mechanism: ScramMechanism) -> Account:
-        """The client must not see that there is no such user: the salt is always the same, and as long as those of others."""
+        """Return a dummy account that no password matches, so that a client cannot see that the user does not exist.
+
+        Its salt is always the same for a name and a mechanism, and as long as that of `example`.
+        """
         salt = hashlib.shake_256(self.secret + f"{mechanism.sasl_name} {name}".encode()).digest(len(self.example.salt))
         nothing = bytes(digest_bytes(mechanism))
         return Account(ScramCredential(salt, nothing, nothing, self.example.iterations), None)
 
 
 def example_of(credentials: Mapping[tuple[str, ScramMechanism], ScramCredential]) -> ScramCredential:
-    """One like those of most users: its salt is as long, and it has as many iterations."""
+    """Pick the credential whose salt length and iteration count dummy accounts imitate: the first in sort order."""
     return credentials[min(credentials)] if credentials else NO_CREDENTIAL
 
 
 def digest_bytes(mechanism: ScramMechanism) -> int:
-    """The size of its keys, and of a salted password."""
+    """Return the size in bytes of the mechanism's keys and salted passwords."""
     return hashlib.new(DIGESTS[mechanism]).digest_size
 
 
 def salted(mechanism: ScramMechanism, password: str, *, salt: bytes, iterations: int) -> bytes:
-    """Takes milliseconds of CPU time."""
+    """Compute SCRAM's salted password with PBKDF2. This takes milliseconds of CPU time."""
     return hashlib.pbkdf2_hmac(DIGESTS[mechanism], password.encode(), salt, iterations)
 
 
 def credential_of(mechanism: ScramMechanism, salted_password: bytes, *, salt: bytes, iterations: int) -> ScramCredential:
-    """What the cluster keeps of a salted password."""
+    """Derive the credential that the cluster stores, with its stored key and server key, from a salted password."""
     digest = DIGESTS[mechanism]
     client_key = hmac.digest(salted_password, b"Client Key", digest)
     server_key = hmac.digest(salted_password, b"Server Key", digest)
@@ -113,7 +134,7 @@ def credential_of(mechanism: ScramMechanism, salted_password: bytes, *, salt: by
 
 
 def is_password_of(credential: ScramCredential, mechanism: ScramMechanism, password: str) -> bool:
-    """Takes as long for a wrong password as for the right one."""
+    """Return whether the password matches the credential. A wrong password takes as long as the correct one."""
     found = salted(mechanism, password, salt=credential.salt, iterations=credential.iterations)
     derived = credential_of(mechanism, found, salt=credential.salt, iterations=credential.iterations)
     return hmac.compare_digest(derived.stored_key, credential.stored_key)

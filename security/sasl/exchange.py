@@ -1,4 +1,4 @@
-"""One authentication by one mechanism: messages of the client go in, replies come out, and at the end a principal."""
+"""The interface of SASL mechanisms: an exchange takes the client's messages, and returns replies and finally a principal."""
 
 from typing import Protocol
 
@@ -9,39 +9,47 @@ from ..principal import Principal
 
 
 class AuthenticationFailed(Exception):
-    """The message is for the client: it must not say whether the user exists, nor contain anything secret."""
+    """A failed authentication. The client sees the message, so it must not reveal a secret or whether the user exists."""
 
 
 class UnknownKey(AuthenticationFailed):
-    """The credential is signed with a key that the identity provider may have published since its keys were read."""
+    """A failed authentication with a token whose signing key the node does not have.
+
+    The identity provider may have published the key since the node read its keys.
+    """
 
 
 class Authenticated(Value, frozen=True):
+    """The result of a successful authentication: the principal, and the credential that proved it."""
+
     principal: Principal
-    expires_ms: int | None = None  # wall clock: the credential is not valid any more then
+    expires_ms: int | None = None  # when the credential expires, in Unix milliseconds; None: never
     token_id: str | None = None  # of the delegation token that was used
     mechanism: ScramMechanism | None = None  # of the user's credential that was used
 
 
 class Step(Value, frozen=True):
-    """`authenticated` is set with the last reply."""
+    """The server's reply to one SASL message. `authenticated` is set only in the last step of a successful exchange."""
 
     reply: bytes
     authenticated: Authenticated | None = None
 
 
 class Exchange(Protocol):
-    """Lives for one authentication. `step` may take milliseconds of CPU time, so its caller runs it in a thread."""
+    """The server's side of one SASL authentication.
+
+    `step` may take milliseconds of CPU time, so its caller runs it in a thread.
+    """
 
     user: str  # the name that the client has given; empty before it has
 
     def step(self, message: bytes) -> Step:
-        """Raises AuthenticationFailed, after which the exchange is over."""
+        """Process the client's next message and return the reply. AuthenticationFailed ends the exchange."""
         ...
 
 
 def text_of(message: bytes) -> str:
-    """A message that must be UTF-8. Raises AuthenticationFailed."""
+    """Decode a client's message as UTF-8. Raise AuthenticationFailed if it is not valid."""
     try:
         return message.decode()
     except UnicodeDecodeError:
@@ -49,6 +57,9 @@ def text_of(message: bytes) -> str:
 
 
 def check_authorization_id(wanted: str, user: str) -> None:
-    """A client may only act as the user whose password it knows, as in Kafka. Raises AuthenticationFailed."""
+    """Raise AuthenticationFailed unless the requested authorization id is empty or the user's own name.
+
+    As in Kafka, a client cannot act as another user.
+    """
     if wanted not in ("", user):
         raise AuthenticationFailed("the authorization id is not the user name")

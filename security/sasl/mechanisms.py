@@ -13,5 +13,5 @@ MECHANISMS = (*SCRAM, PLAIN, OAUTHBEARER)
 
 
 def password_exchange(name: str, accounts: Accounts, *, nonce: str) -> Exchange:
-    """A new exchange of a mechanism with passwords. `nonce` must be random and new."""
+    """Create an exchange for the PLAIN or SCRAM mechanism `name`. `nonce` must be random and never reused."""
     return PlainExchange(accounts) if name == PLAIN else ScramExchange(SCRAM[name], accounts, nonce)

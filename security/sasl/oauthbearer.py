@@ -29,7 +29,7 @@ HEADER = re.compile(r"[ny],(?:a=([^,]*))?,")
 
 
 def public_keys(document: Any) -> KeySet:
-    """The keys of a JWKS document that verify signatures. Raises ValueError if there is none."""
+    """Return the public signature keys of a JWKS document. Raise ValueError if it has none."""
     listed = document.get("keys") if isinstance(document, Mapping) else None
     keys = []
     for one in listed if isinstance(listed, list) else ():
@@ -44,7 +44,7 @@ def public_keys(document: Any) -> KeySet:
 
 
 def verified(token: str, keys: KeySet, rules: TokenRules, *, now_ms: int) -> Authenticated:
-    """Whom the token names. Raises AuthenticationFailed."""
+    """Verify a JWT's signature, claims and scopes, and return its principal and expiry. Raise AuthenticationFailed if invalid."""
     if len(token) > TOKEN_LENGTH_MAX:
         raise AuthenticationFailed(f"a token of {len(token)} characters; allowed are {TOKEN_LENGTH_MAX}")
     claims = _signed_claims(token, keys)
@@ -58,13 +58,14 @@ def verified(token: str, keys: KeySet, rules: TokenRules, *, now_ms: int) -> Aut
 
 
 def _registry() -> JWSRegistry:
-    """Providers add header parameters of their own."""
+    """Build the settings for verifying signatures. Unknown header parameters are allowed, because providers add their own."""
     registry = JWSRegistry(algorithms=ALGORITHMS, strict_check_header=False)
     registry.max_header_length = HEADER_BYTES_MAX
     return registry
 
 
 def _signed_claims(token: str, keys: KeySet) -> dict[str, Any]:
+    """Verify the token's signature and return its claims. Raise UnknownKey or AuthenticationFailed if that fails."""
     if token.count(".") != 2:
         raise AuthenticationFailed("the token is not a signed JWT; some providers issue one only if the client names an audience")
     if not keys:
@@ -86,7 +87,10 @@ def _signed_claims(token: str, keys: KeySet) -> dict[str, Any]:
 
 
 def _check_claims(claims: dict[str, Any], rules: TokenRules, now_s: int) -> None:
-    """The signature is verified, so the reasons may quote the claims."""
+    """Raise AuthenticationFailed unless the token's times, issuer and audience are valid.
+
+    The signature is already verified, so the error may quote the claims.
+    """
     registry = jwt.JWTClaimsRegistry(now=now_s, leeway=rules.clock_skew_s, exp={"essential": True})
     expected = {claim: value for claim, value in (("iss", rules.issuer), ("aud", rules.audience)) if value}
     for claim, value in expected.items():
@@ -105,7 +109,7 @@ def _check_claims(claims: dict[str, Any], rules: TokenRules, now_s: int) -> None
 
 
 def _check_scopes(claim: object, wanted: Sequence[str]) -> None:
-    """The claim is a list, or a text with spaces in between."""
+    """Raise AuthenticationFailed if the claim, a list or a space-separated string, lacks a required scope."""
     given = claim.split() if isinstance(claim, str) else claim if isinstance(claim, list) else []
     for scope in wanted:
         if scope not in given:
@@ -114,7 +118,7 @@ def _check_scopes(claim: object, wanted: Sequence[str]) -> None:
 
 @dataclass(slots=True)
 class BearerExchange:
-    """`user` stays empty until the token is verified."""
+    """The server's side of one OAUTHBEARER authentication. `user` stays empty until the token is verified."""
 
     keys: KeySet
     rules: TokenRules

@@ -12,7 +12,10 @@ from .exchange import AuthenticationFailed, Step, check_authorization_id, text_o
 
 @dataclass(slots=True)
 class PlainExchange:
-    """A user may have one SCRAM credential or both: `Accounts.with_password` says which of them count."""
+    """The server's side of one PLAIN authentication, which checks the password against the user's SCRAM credentials.
+
+    A user may have one SCRAM credential or both. `Accounts.with_password` decides which of them count.
+    """
 
     accounts: Accounts
     user: str = ""

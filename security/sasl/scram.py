@@ -29,7 +29,10 @@ OF_TOKEN = "tokenauth=true"
 
 @dataclass(slots=True)
 class ScramExchange:
-    """`nonce` must be random and new for each exchange: otherwise a recorded proof would be valid again."""
+    """The server's side of one SCRAM authentication, which takes two round trips.
+
+    `nonce` must be random and new for each exchange. Otherwise a recorded proof could be replayed.
+    """
 
     mechanism: ScramMechanism
     accounts: Accounts
@@ -45,6 +48,7 @@ class ScramExchange:
         return self._end(self._first, text)
 
     def _begin(self, text: str) -> "_First":
+        """Parse the client's first message, look up the account, and prepare the challenge."""
         found = FIRST.fullmatch(text)
         if found is None:
             raise AuthenticationFailed("the first message is not one of SCRAM without channel binding")
@@ -57,6 +61,7 @@ class ScramExchange:
         return _First(found["header"], found["bare"], nonce, f"r={nonce},s={salt},i={account.credential.iterations}", account)
 
     def _end(self, first: "_First", text: str) -> Step:
+        """Verify the proof in the client's final message, and reply with the server's signature."""
         found = FINAL.fullmatch(text)
         # librdkafka before 2.6.1 repeats its own nonce (its issue 4895): Kafka 3 accepts that, Kafka 4 does not.
         nonces = (first.nonce, first.nonce.removesuffix(self.nonce) + first.nonce)
@@ -74,12 +79,12 @@ class ScramExchange:
 
 
 class _First(Value, frozen=True):
-    """What the last message must continue."""
+    """The state from the first round trip of SCRAM, against which the client's final message is verified."""
 
-    header: str
-    bare: str
+    header: str  # the GS2 header, such as `n,,`
+    bare: str  # the client's first message without that header
     nonce: str
-    reply: str
+    reply: str  # the server's first message
     account: Account
 
 
@@ -95,7 +100,7 @@ def _decoded(text: str) -> bytes:
 
 
 def _xor(left: bytes, right: bytes) -> bytes:
-    """Raises AuthenticationFailed unless both have the same length."""
+    """Return the bytewise XOR of two byte strings. Raise AuthenticationFailed if their lengths differ."""
     if len(left) != len(right):
         raise AuthenticationFailed("the proof does not have the length of the mechanism")
     return bytes(a ^ b for a, b in zip(left, right, strict=True))

@@ -1,4 +1,4 @@
-"""How far one connection has authenticated: first when it begins, and again before each end of its session (KIP-368)."""
+"""The SASL state of one connection: its first authentication, and re-authentication before its session expires (KIP-368)."""
 
 from dataclasses import dataclass
 
@@ -9,10 +9,10 @@ NAME_SHOWN_MAX = 100
 
 @dataclass(slots=True, eq=False)
 class SaslSession:
-    """Owned by the connection, of a listener with SASL. Times are monotonic seconds."""
+    """The authentication state of one connection to a SASL listener. The connection owns it. Times are monotonic seconds."""
 
     authenticated: Authenticated | None = None  # by the last exchange that succeeded
-    ends_at: float = float("inf")  # then the client must have authenticated again
+    ends_at: float = float("inf")  # the deadline for re-authentication
     failure: str = ""  # why the connection is about to be closed
     mechanism: str = ""  # of the last exchange
     is_bare: bool = False  # the messages of this exchange come without Kafka's header (SaslHandshake v0)
@@ -20,28 +20,35 @@ class SaslSession:
 
     @property
     def is_under_way(self) -> bool:
-        """Whether the client has chosen a mechanism, and not completed it."""
+        """Whether an authentication is in progress: the client has chosen a mechanism, and not completed the exchange."""
         return self._exchange is not None
 
     @property
     def claimed_user(self) -> str:
-        """The name that the client gives in the exchange that is under way."""
+        """The unverified user name that the client gave in the current exchange, shortened for messages."""
         return self._exchange.user[:NAME_SHOWN_MAX] if self._exchange is not None else ""
 
     def begin(self, mechanism: str, exchange: Exchange, *, is_bare: bool) -> None:
         self.mechanism, self._exchange, self.is_bare = mechanism, exchange, is_bare
 
     def step(self, message: bytes) -> Step:
-        """Takes the time that the mechanism takes. Raises AuthenticationFailed."""
+        """Pass the client's message to the current exchange, and return the reply.
+
+        This may take milliseconds of CPU time, and may raise AuthenticationFailed.
+        """
         assert self._exchange is not None, "the caller has seen that one is under way"
         return self._exchange.step(message)
 
     def fail(self, reason: AuthenticationFailed) -> None:
+        """Record in `failure` why the authentication failed, with the user name and the mechanism."""
         user = f" of {self.claimed_user!r}" if self.claimed_user else ""
         self.failure = f"the authentication{user} by {self.mechanism} failed: {reason}"
 
     def complete(self, found: Authenticated, *, now: float, wall_ms: int, lifetime_max_ms: int) -> int:
-        """Returns the lifetime of the session in milliseconds, 0 if it has no end. Raises AuthenticationFailed."""
+        """Accept a successful authentication, and return the session's lifetime in milliseconds, or 0 if it is unlimited.
+
+        Raise AuthenticationFailed if the credential has expired, or if a re-authentication would change the principal.
+        """
         if self.authenticated is not None and found.principal != self.authenticated.principal:
             raise AuthenticationFailed(f"this connection belongs to {self.authenticated.principal}, which cannot change")
         limits = [lifetime_max_ms] if lifetime_max_ms else []

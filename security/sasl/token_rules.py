@@ -1,10 +1,10 @@
-"""What the tokens of an identity provider must say. Apart from `oauthbearer.py`, whose libraries take time to load."""
+"""The requirements on OAuth tokens. They are separate from `oauthbearer.py`, whose libraries are slow to import."""
 
 from quorumlog.wire.values import Value
 
 
 class TokenRules(Value, frozen=True):
-    """Without an issuer or an audience, that claim is not checked."""
+    """The requirements on the claims of an OAuth token. An empty `issuer` or `audience` is not checked."""
 
     issuer: str = ""
     audience: str = ""

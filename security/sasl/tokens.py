@@ -14,7 +14,10 @@ from .exchange import Authenticated
 def account_of_token(
     tokens: Mapping[str, DelegationToken], secret: str, now_ms: int, token_id: str, mechanism: ScramMechanism
 ) -> Account | None:
-    """The client becomes the token's owner until the token expires. Takes milliseconds of CPU time."""
+    """Derive the SCRAM account of a delegation token, with which a client acts as the token's owner until it expires.
+
+    Return None if the token is unknown or expired, or if `secret` is empty. The derivation takes milliseconds of CPU time.
+    """
     token = tokens.get(token_id)
     if token is None or not secret or not is_valid(token, now_ms):
         return None

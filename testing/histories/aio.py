@@ -1,4 +1,4 @@
-"""The clients of aiokafka, with a journal. They apply serializers themselves, because the journal compares bytes."""
+"""aiokafka clients that record their calls in a journal. They apply serializers themselves: the journal compares bytes."""
 
 import asyncio
 from collections.abc import Callable, Iterable
@@ -12,6 +12,8 @@ from .journal import Journal, Sent
 
 
 class RecordingProducer(AIOKafkaProducer):  # type: ignore[misc]
+    """An aiokafka producer that records its sends, delivery reports and transactions in a journal."""
+
     def __init__(self, journal: Journal, **options: Any) -> None:
         self._journal = journal
         self._encode_key, self._encode_value = _taken(options, "key_serializer"), _taken(options, "value_serializer")
@@ -44,6 +46,8 @@ class RecordingProducer(AIOKafkaProducer):  # type: ignore[misc]
 
 
 class RecordingConsumer(AIOKafkaConsumer):  # type: ignore[misc]
+    """An aiokafka consumer that records its subscriptions, seeks and received records in a journal."""
+
     def __init__(self, journal: Journal, *topics: str, **options: Any) -> None:
         self._journal = journal
         self._decode_key, self._decode_value = _taken(options, "key_deserializer"), _taken(options, "value_deserializer")
@@ -83,9 +87,11 @@ class RecordingConsumer(AIOKafkaConsumer):  # type: ignore[misc]
         return {partition: [self._recorded(record) for record in records] for partition, records in fetched.items()}
 
     def _recorded(self, record: Any) -> Any:
+        """Add the raw record to the journal, and return it with its key and value deserialized."""
         self._journal.on_received(record.topic, record.partition, record.offset, record.key, record.value)
         return replace(record, key=self._decode_key(record.key), value=self._decode_value(record.value))
 
 
 def _taken(options: dict[str, Any], name: str) -> Callable[[Any], Any]:
+    """Remove the serializer or deserializer `name` from the options and return it. The default is the identity function."""
     return options.pop(name, None) or (lambda data: data)

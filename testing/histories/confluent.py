@@ -1,4 +1,4 @@
-"""The clients of confluent-kafka, with a journal. They send and return the same records as the originals."""
+"""confluent-kafka clients that record their calls in a journal. They send and return the same records as the originals."""
 
 import threading
 from collections.abc import Callable, Iterable
@@ -14,6 +14,8 @@ ANY_PARTITION = -1
 
 
 class RecordingProducer(Producer):
+    """A confluent-kafka producer that records its sends, delivery reports and transactions in a journal."""
+
     def __init__(self, journal: Journal, config: dict[str, Any]) -> None:
         super().__init__(config)
         self._journal = journal
@@ -51,6 +53,8 @@ class RecordingProducer(Producer):
 
 
 class RecordingConsumer(Consumer):
+    """A confluent-kafka consumer that records its subscriptions, seeks and received records in a journal."""
+
     def __init__(self, journal: Journal, config: dict[str, Any]) -> None:
         super().__init__(config)
         self._journal = journal
@@ -81,12 +85,14 @@ class RecordingConsumer(Consumer):
         self._journal.on_positioned((one.topic, one.partition) for one in partitions)
 
     def _recorded(self, message: Any) -> Any:
+        """Add the message to the journal unless it is None or an error, and return it unchanged."""
         if message is not None and message.error() is None:
             self._journal.on_received(message.topic(), message.partition(), message.offset(), message.key(), message.value())
         return message
 
 
 def _report(journal: Journal, sent: Sent, on_delivery: OnDelivery | None, error: Any, message: Any) -> None:
+    """Add a delivery report to the journal, and pass it on to the application's callback."""
     journal.on_report(sent, message.partition(), message.offset() if error is None else None)
     if on_delivery is not None:
         on_delivery(error, message)

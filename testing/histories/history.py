@@ -27,10 +27,12 @@ SUMS = {
 
 
 class History:
-    """The records that some clients of a cluster sent and received. The caller closes the clients, as it would others.
+    """A factory of Kafka clients that record what they send and receive, so that `check` can find anomalies.
 
-    `identify(key, value)` names a record; two records of a partition with the same name are one record that is there twice.
-    Change it before the first client is made. Each client's default for the bootstrap servers is the cluster.
+    The caller closes the clients as usual. They connect to `cluster` unless they are given other bootstrap servers.
+
+    `identify(key, value)` names a record. Two records of a partition with the same name count as duplicates. Change it before the
+    first client is created.
     """
 
     def __init__(self, cluster: Controls, identify: Identify = by_content) -> None:
@@ -41,22 +43,22 @@ class History:
         self._began = time.monotonic()
 
     def producer(self, config: Mapping[str, Any] | None = None) -> Producer:
-        """In the place of `confluent_kafka.Producer`."""
+        """Create a recording producer, to use instead of `confluent_kafka.Producer`."""
         return RecordingProducer(self._add_journal(), {"bootstrap.servers": self._cluster.bootstrap_servers, **(config or {})})
 
     def consumer(self, config: Mapping[str, Any]) -> Consumer:
-        """In the place of `confluent_kafka.Consumer`."""
+        """Create a recording consumer, to use instead of `confluent_kafka.Consumer`."""
         return RecordingConsumer(self._add_journal(), {"bootstrap.servers": self._cluster.bootstrap_servers, **config})
 
     def aiokafka_producer(self, **options: Any) -> Any:
-        """In the place of `aiokafka.AIOKafkaProducer`."""
+        """Create a recording producer, to use instead of `aiokafka.AIOKafkaProducer`."""
         from . import aio  # aiokafka is optional
 
         options.setdefault("bootstrap_servers", self._cluster.bootstrap_servers)
         return aio.RecordingProducer(self._add_journal(), **options)
 
     def aiokafka_consumer(self, *topics: str, **options: Any) -> Any:
-        """In the place of `aiokafka.AIOKafkaConsumer`."""
+        """Create a recording consumer, to use instead of `aiokafka.AIOKafkaConsumer`."""
         from . import aio
 
         options.setdefault("bootstrap_servers", self._cluster.bootstrap_servers)
@@ -77,9 +79,10 @@ class History:
             raise AssertionError("\n".join([*_described(verdict), *files]))
 
     def _read_again(self) -> Iterator[Operation]:
+        """Heal the cluster, abort open transactions, and read the clients' topics in full. Return the reads as operations."""
         self._cluster.heal()
         if any(journal.has_open_transaction for journal in self._journals):
-            self._cluster.abort_transactions()  # it would hide all later records
+            self._cluster.abort_transactions()  # an open transaction would hide all later records
         reader = self._new_journal()
         reader.on_subscribed(topics := sorted({topic for one in self._journals for topic in one.topics}))
         for topic in topics:
@@ -98,6 +101,7 @@ class History:
 
 
 def _described(verdict: Verdict) -> Iterator[str]:
+    """Yield the lines of the failure message: the totals, and then the first few anomalies of each kind."""
     records = {word: {(one.key, one.values[:1]) for one in verdict.anomalies if one.kind in SUMS[word]} for word in SUMS}
     yield "the history has anomalies: " + ", ".join(f"{word} {len(found)}" for word, found in records.items())
     for kind, group in itertools.groupby(verdict.anomalies, key=lambda anomaly: anomaly.kind):
@@ -107,7 +111,7 @@ def _described(verdict: Verdict) -> Iterator[str]:
 
 
 def _write(directory: Path, operations: Sequence[Operation], bands: Sequence[Band], verdict: Verdict) -> list[str]:
-    """Returns a line about each file."""
+    """Write the history and an HTML report to `directory`, and return a line about each for the failure message."""
     history, report = directory / "history.jsonl", directory / "report.html"
     directory.mkdir(parents=True, exist_ok=True)
     history.touch(0o600)  # it contains the values of records

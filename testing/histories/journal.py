@@ -11,7 +11,7 @@ NAME_LENGTH_MAX = 80
 
 
 def by_content(key: bytes | None, value: bytes | None) -> str:
-    """Records are the same if their keys and values are. The name is readable, and short."""
+    """Return a short, readable name for a record, which is equal for records with equal keys and values."""
     parts = ["null" if part is None else repr(part)[2:-1] for part in ((value,) if key is None else (key, value))]
     name = ": ".join(parts)
     if len(name) <= NAME_LENGTH_MAX:
@@ -21,7 +21,7 @@ def by_content(key: bytes | None, value: bytes | None) -> str:
 
 @dataclass(slots=True)
 class Sent:
-    """One record. The partition and the offset are known only from a delivery report."""
+    """One record that a producer sent, with its timing. The partition and the offset come from the delivery report."""
 
     topic: str
     name: str
@@ -33,15 +33,17 @@ class Sent:
 
 @dataclass(slots=True)
 class Transaction:
+    """One transaction of a producer: its records, its timing and its outcome."""
+
     invoked: float
     sent: list[Sent] = field(default_factory=list)
     ending: float | None = None  # when the commit was first requested
     completed: float | None = None
-    outcome: Outcome = Outcome.FAIL  # without a request, it cannot be committed
+    outcome: Outcome = Outcome.FAIL  # until a commit is requested, it cannot have been committed
 
 
 class Journal:
-    """Owned by the history. A client reports each of its calls to it."""
+    """The recorded calls of one producer or consumer. The client reports each call, and the `History` owns the journal."""
 
     def __init__(self, process: int, now: Callable[[], float], identify: Identify) -> None:
         self.topics: set[str] = set()
@@ -55,14 +57,16 @@ class Journal:
     # --- producers
 
     def new_record(self, topic: str, key: bytes | None, value: bytes | None) -> Sent:
+        """Create the entry for a record that is about to be sent. `on_queued` adds it to the journal."""
         return Sent(topic, str(self._identify(key, value)), self._now())
 
     def on_queued(self, sent: Sent) -> None:
+        """Add a record that the producer has accepted, to the latest transaction if there is one."""
         self.topics.add(sent.topic)
         (self._transactions[-1].sent if self._transactions else self._sent).append(sent)
 
     def on_report(self, sent: Sent, partition: int | None, offset: int | None) -> None:
-        """Without an offset, the outcome is unknown: an earlier attempt of the client may have succeeded."""
+        """Store a record's delivery report. Without an offset the outcome is unknown: an earlier attempt may have succeeded."""
         sent.completed, sent.partition, sent.offset = self._now(), _known(partition), _known(offset)
 
     @property
@@ -73,10 +77,12 @@ class Journal:
         self._transactions.append(Transaction(self._now()))
 
     def on_commit_requested(self) -> None:
+        """Set the outcome of the open transaction to unknown, because the commit may succeed without a response."""
         if self.has_open_transaction and (transaction := self._transactions[-1]).ending is None:
             transaction.ending, transaction.outcome = self._now(), Outcome.UNKNOWN
 
     def on_ended(self, *, is_committed: bool) -> None:
+        """Close the open transaction. If it is aborted after a commit was requested, its outcome stays unknown."""
         if self.has_open_transaction:
             transaction = self._transactions[-1]
             transaction.completed, transaction.outcome = self._now(), Outcome.OK if is_committed else transaction.outcome
@@ -87,7 +93,7 @@ class Journal:
         self._note("subscribe", keys=tuple(topics))
 
     def on_positioned(self, partitions: Iterable[tuple[str, int]]) -> None:
-        """By an assignment or a seek: the next record of these partitions can be any."""
+        """Record an assignment or a seek, after which the consumer may continue at any offset of these partitions."""
         self._note("seek", keys=tuple(f"{topic}-{partition}" for topic, partition in partitions))
 
     def on_received(self, topic: str, partition: int, offset: int, key: bytes | None, value: bytes | None) -> None:
@@ -95,11 +101,13 @@ class Journal:
         self._note("poll", steps=(Poll(f"{topic}-{partition}", ((offset, str(self._identify(key, value))),)),))
 
     def on_end_reached(self) -> None:
+        """Record an empty poll, which means that the consumer has read to the end of its topics."""
         self._note("poll")
 
     # --- for the checker
 
     def operations(self) -> Iterator[Operation]:
+        """Yield the recorded calls as operations for the checker: reads, then transactions, then other sends."""
         yield from self._reads
         for one in self._transactions:
             yield Operation(self._process, "txn", one.invoked, one.completed, one.outcome, _steps(one.sent), ending=one.ending)
@@ -110,14 +118,16 @@ class Journal:
             yield Operation(self._process, "send", run[0].invoked, completed, Outcome.OK, _steps(run))
 
     def _note(self, kind: str, *, steps: tuple[Poll, ...] = (), keys: tuple[str, ...] = ()) -> None:
+        """Record a successful consumer operation of this kind at the current time."""
         now = self._now()
         self._reads.append(Operation(self._process, kind, now, now, Outcome.OK, steps, keys))
 
 
 def _overlapping(acknowledged: Iterable[Sent]) -> Iterator[tuple[list[Sent], float]]:
-    """Runs of records that were under way together, and the end of each run.
+    """Group acknowledged records into runs that overlapped in flight, and yield each run with its completion time.
 
-    A run becomes one operation, because the checker does not compare the order of operations that overlap.
+    A run becomes one operation, because the checker does not compare the order of operations that overlap. For example, sends
+    during the seconds 0 to 2, 1 to 3 and 4 to 5 give two runs, which end at 3 and 5.
     """
     run: list[Sent] = []
     end = 0.0
@@ -133,9 +143,10 @@ def _overlapping(acknowledged: Iterable[Sent]) -> Iterator[tuple[list[Sent], flo
 
 
 def _steps(records: Iterable[Sent]) -> tuple[Send, ...]:
+    """Convert sent records to the checker's `Send` steps, skipping those whose partition is unknown."""
     return tuple(Send(f"{one.topic}-{one.partition}", one.name, one.offset) for one in records if one.partition is not None)
 
 
 def _known(number: int | None) -> int | None:
-    """Clients use negative numbers for what they do not know."""
+    """Return a partition or offset, or None if it is missing or negative, which clients use for "unknown"."""
     return number if number is not None and number >= 0 else None
