@@ -46,7 +46,7 @@ def _judge(evidence: Evidence) -> Verdict:
     poll_steps, allowed_poll_steps = find_poll_steps(evidence)
     send_steps, allowed_send_steps = find_internal_send_steps(evidence)
     cycles, allowed_cycles = find_cycles(evidence)
-    of_queues, undrained = find_queue_anomalies(evidence)
+    queue_anomalies, undrained = find_queue_anomalies(evidence)
     anomalies = [
         *find_lost_writes(evidence),
         *unseen,
@@ -60,7 +60,7 @@ def _judge(evidence: Evidence) -> Verdict:
         *send_steps,
         *find_send_steps(evidence),
         *cycles,
-        *of_queues,
+        *queue_anomalies,
     ]
     allowed = [*allowed_poll_steps, *allowed_send_steps, *allowed_cycles]
     notes = tuple(_notes(unjudged, count_unwritten(evidence), undrained))

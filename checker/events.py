@@ -43,13 +43,15 @@ def read_events(lines: Iterable[Line]) -> list[Operation]:
         if not is_whole(process) or line.fields.get("f") not in NAMING + MOVING:
             continue
         time = _time(line, number)
-        before = pending.pop(process, None)
+        invocation = pending.pop(process, None)
         if kind == "invoke":
-            if before is not None:
-                raise HistoryError(f"{line.place}: process {process} invokes again before the completion of {before[1].place}")
+            if invocation is not None:
+                raise HistoryError(
+                    f"{line.place}: process {process} invokes again before the completion of {invocation[1].place}"
+                )
             pending[process] = (time, line)
         else:
-            invoked = before[0] if before is not None else time
+            invoked = invocation[0] if invocation is not None else time
             if invoked > time:
                 raise HistoryError(f"{line.place}: completed {time} s, before it was invoked at {invoked} s")
             operations.append(_operation(line, OUTCOMES[kind], invoked, time))

@@ -63,11 +63,11 @@ class Evidence:
 def gather(history: Sequence[Operation]) -> Evidence:
     """Build the lookup tables of a history: writers, readers, committed operations and partition logs."""
     evidence = Evidence(history)
-    for place, operation in enumerate(history):
-        _note_steps(evidence, place, operation)
+    for operation_index, operation in enumerate(history):
+        _note_steps(evidence, operation_index, operation)
     evidence.committed.update(_proven(evidence))
-    for place, operation in enumerate(history):
-        if evidence.is_committed(place):
+    for operation_index, operation in enumerate(history):
+        if evidence.is_committed(operation_index):
             _place_sends(evidence, operation)
     for log in evidence.logs.values():
         log.seal()
@@ -75,33 +75,33 @@ def gather(history: Sequence[Operation]) -> Evidence:
     return evidence
 
 
-def _note_steps(evidence: Evidence, place: int, operation: Operation) -> None:
+def _note_steps(evidence: Evidence, operation_index: int, operation: Operation) -> None:
     for step in operation.steps:
         if isinstance(step, Send):
-            _note_writer(evidence, place, step)
+            _note_writer(evidence, operation_index, step)
         elif step.records:
             evidence.log(step.key).put_all(step.records)
             if operation.outcome is Outcome.OK:
                 note = evidence.readers.setdefault(step.key, {}).setdefault
                 for _, value in step.records:
-                    note(value, place)
+                    note(value, operation_index)
 
 
-def _note_writer(evidence: Evidence, place: int, send: Send) -> None:
+def _note_writer(evidence: Evidence, operation_index: int, send: Send) -> None:
     writers = evidence.writers.setdefault(send.key, {})
-    before = writers.setdefault(send.value, place)
+    known_writer = writers.setdefault(send.value, operation_index)
     history = evidence.history
-    if before != place and SURENESS[history[place].outcome] > SURENESS[history[before].outcome]:
-        writers[send.value] = place
+    if known_writer != operation_index and SURENESS[history[operation_index].outcome] > SURENESS[history[known_writer].outcome]:
+        writers[send.value] = operation_index
 
 
 def _proven(evidence: Evidence) -> Iterator[int]:
     """Yield the indexes of operations with an unknown outcome that are proven committed, because one of their values was read."""
-    for place, operation in enumerate(evidence.history):
+    for operation_index, operation in enumerate(evidence.history):
         if operation.outcome is Outcome.UNKNOWN:
             for send in sends_of(operation):
-                if send.value in evidence.readers.get(send.key, {}) and evidence.writers[send.key][send.value] == place:
-                    yield place
+                if send.value in evidence.readers.get(send.key, {}) and evidence.writers[send.key][send.value] == operation_index:
+                    yield operation_index
                     break
 
 
@@ -118,7 +118,8 @@ def _read_ranges(evidence: Evidence) -> dict[str, tuple[int, int]]:
         if operation.outcome is Outcome.OK:
             for poll in polls_of(operation):
                 if poll.records:
-                    low, high = min(poll.records)[0], max(poll.records)[0]
+                    low = min(poll.records)[0]
+                    high = max(poll.records)[0]
                     lowest, highest = offsets.get(poll.key, (low, high))
                     offsets[poll.key] = min(low, lowest), max(high, highest)
     return {key: (evidence.logs[key].indexes[low], evidence.logs[key].indexes[high]) for key, (low, high) in offsets.items()}
@@ -150,9 +151,9 @@ def sends_by_key(operation: Operation) -> dict[str, list[Send]]:
 
 def by_process(history: Sequence[Operation]) -> dict[int, list[int]]:
     """Return the history indexes of each process's operations, in the order of their invocation."""
-    places: dict[int, list[int]] = {}
-    for place, operation in enumerate(history):
-        places.setdefault(operation.process, []).append(place)
-    for own in places.values():
-        own.sort(key=lambda place: history[place].invoked)
-    return places
+    indexes_by_process: dict[int, list[int]] = {}
+    for operation_index, operation in enumerate(history):
+        indexes_by_process.setdefault(operation.process, []).append(operation_index)
+    for operation_indexes in indexes_by_process.values():
+        operation_indexes.sort(key=lambda operation_index: history[operation_index].invoked)
+    return indexes_by_process

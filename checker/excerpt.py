@@ -9,7 +9,7 @@ from quorumlog.checker.operations import Operation, Poll, Send
 
 def excerpt(history: Sequence[Operation], anomaly: Anomaly) -> list[tuple[int, Operation]]:
     """Return the operations of an anomaly with their history indexes, reduced to the anomaly's partition and values."""
-    return [(place, _trimmed(history[place], anomaly)) for place in anomaly.operations]
+    return [(index, _trimmed(history[index], anomaly)) for index in anomaly.operations]
 
 
 def _trimmed(operation: Operation, anomaly: Anomaly) -> Operation:
@@ -31,7 +31,7 @@ def describe(place: int, operation: Operation) -> str:
     """Format an operation as one readable line: index, process, times, outcome, and what it sent, polled or named."""
     ended = "never completed" if operation.completed is None else f"to {operation.completed:.3f} s"
     when = f"{operation.invoked:.3f} s {ended}"
-    queued = (f"{one.value!r} at {one.offset} of {one.key}, count {one.count}" for one in operation.records)
+    queued = (f"{record.value!r} at {record.offset} of {record.key}, count {record.count}" for record in operation.records)
     what = "; ".join([*map(_describe_step, operation.steps), *queued]) or " ".join(operation.keys)
     return f"operation {place}: process {operation.process}, {when}, {operation.kind} {operation.outcome}: {what or 'nothing'}"
 

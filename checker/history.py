@@ -80,7 +80,9 @@ def to_json(operation: Operation) -> str:
     if operation.group is not None:
         fields["group"] = operation.group
     if operation.records:
-        fields["records"] = [(one.key, one.offset, one.value, one.count, one.order) for one in operation.records]
+        fields["records"] = [
+            (record.key, record.offset, record.value, record.count, record.order) for record in operation.records
+        ]
     return json.dumps(fields, ensure_ascii=False)
 
 
@@ -148,7 +150,7 @@ def _group(line: Line) -> str:
 def _queued(line: Line) -> tuple[Queued, ...]:
     records = line.fields.get("records", [])
     if not isinstance(records, list) or not all(
-        isinstance(one, list) and len(one) == 5 and is_offset(one[1]) and is_whole(one[3]) for one in records
+        isinstance(record, list) and len(record) == 5 and is_offset(record[1]) and is_whole(record[3]) for record in records
     ):
         line.refuse("records", "a list of [KEY, OFFSET, VALUE, COUNT, ORDER or null]")
     return tuple(
@@ -158,7 +160,8 @@ def _queued(line: Line) -> tuple[Queued, ...]:
 
 
 def _require_times(line: Line) -> None:
-    invoked, completed = line.fields.get("invoked"), line.fields.get("completed")
+    invoked = line.fields.get("invoked")
+    completed = line.fields.get("completed")
     if not is_number(invoked):
         line.refuse("invoked", "a number of seconds")
     if completed is not None and not (is_number(completed) and completed >= invoked):
@@ -169,7 +172,8 @@ def _ending(line: Line, kind: str) -> float | None:
     ending = line.fields.get("ending")
     if ending is None:
         return None
-    invoked, completed = line.fields["invoked"], line.fields.get("completed")
+    invoked = line.fields["invoked"]
+    completed = line.fields.get("completed")
     if kind != "txn" or not is_number(ending) or not invoked <= ending <= (ending if completed is None else completed):
         line.refuse("ending", 'null, or, of a txn, a number of seconds between "invoked" and "completed"')
     return ending

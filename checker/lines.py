@@ -30,14 +30,14 @@ def json_lines(lines: Iterable[str], name: str) -> Iterator[Line]:
     for number, text in enumerate(lines, start=1):
         if not text.strip():
             continue
-        place = f"{name}, line {number}"
+        location = f"{name}, line {number}"
         try:
             fields = json.loads(text)
         except (ValueError, RecursionError) as error:
-            raise HistoryError(f"{place}: {error}; seen {shown(text.strip())}; each line must be one JSON object") from error
+            raise HistoryError(f"{location}: {error}; seen {shown(text.strip())}; each line must be one JSON object") from error
         if not isinstance(fields, dict):
-            raise HistoryError(f"{place}: seen {shown(fields)}; each line must be one JSON object")
-        yield Line(place, fields)
+            raise HistoryError(f"{location}: seen {shown(fields)}; each line must be one JSON object")
+        yield Line(location, fields)
 
 
 def shown(value: object) -> str:

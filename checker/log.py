@@ -25,17 +25,17 @@ class PartitionLog:
 
     def put(self, offset: int, value: str) -> None:
         """Record that `value` was seen at `offset`, and note a conflict if another value was seen there."""
-        held = self.at.setdefault(offset, value)
-        if held is value or held == value:
+        first_value = self.at.setdefault(offset, value)
+        if first_value is value or first_value == value:
             return
-        values = self.conflicts.setdefault(offset, [held])
+        values = self.conflicts.setdefault(offset, [first_value])
         if value not in values:
             values.append(value)
 
     def put_all(self, records: Iterable[tuple[int, str]]) -> None:
-        hold = self.at.setdefault
+        keep_first = self.at.setdefault
         for offset, value in records:
-            if hold(offset, value) is not value:  # equal or in conflict
+            if keep_first(offset, value) is not value:  # equal or in conflict
                 self.put(offset, value)
 
     def seal(self) -> None:

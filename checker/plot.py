@@ -69,7 +69,9 @@ class Plot:
 
     def __init__(self, run: Timeline, bands: Sequence[Band], marks: Sequence[Mark], *, title: str | None = None) -> None:
         """Draw the chart. Pass `title` for an image that is not embedded in a page."""
-        self._run, self._bands, self._marks = run, sorted(bands, key=lambda band: band.begin)[:BANDS_MAX], marks
+        self._run = run
+        self._bands = sorted(bands, key=lambda band: band.begin)[:BANDS_MAX]
+        self._marks = marks
         self._tips: dict[str, str] = {}
         with rc_context(STYLE):
             self._draw(title)
@@ -89,20 +91,20 @@ class Plot:
         return file.getvalue()
 
     def _draw(self, title: str | None) -> None:
-        fault_lanes, labels = _lanes(self._bands)
+        fault_rows, labels = _lanes(self._bands)
         kinds = list(dict.fromkeys((mark.kind, mark.allowed) for mark in sorted(self._marks, key=lambda mark: mark.allowed)))
-        lanes_inches = 0.24 * (len(labels) + len(kinds))
-        heights = [1.9, 1.2, 1.7, *([lanes_inches] if lanes_inches else [])]
+        rows_inches = 0.24 * (len(labels) + len(kinds))
+        heights = [1.9, 1.2, 1.7, *([rows_inches] if rows_inches else [])]
         self._figure = Figure(figsize=(12, sum(heights) + (1.5 if title else 0.9)), layout="constrained")
         axes = self._figure.subplots(len(heights), 1, sharex=True, height_ratios=heights, squeeze=False)[:, 0]
-        colours = {name: FAULTS[lane % len(FAULTS)] for name, lane in fault_lanes.items()}
+        colours = {name: FAULTS[row % len(FAULTS)] for name, row in fault_rows.items()}
         for panel in axes[:3]:
             self._shade(panel, colours)
         self._draw_sent(axes[0])
         self._draw_read(axes[1])
         self._draw_latency(axes[2])
-        if lanes_inches:
-            self._draw_bars(axes[3], fault_lanes, colours)
+        if rows_inches:
+            self._draw_bars(axes[3], fault_rows, colours)
             self._draw_kinds(axes[3], kinds, labels)
         margin = max(self._run.end - self._run.begin, 0.1) * 0.005
         axes[-1].set_xlim(self._run.begin - margin, self._run.end + margin)
@@ -147,7 +149,8 @@ class Plot:
 
     @property
     def _edges(self) -> list[float]:
-        begins, width_s = self._run.windows.begins, self._run.windows.width_s
+        begins = self._run.windows.begins
+        width_s = self._run.windows.width_s
         return [*begins, max(self._run.end, begins[-1] + width_s / 2)]
 
     def _draw_silence(self, panel: Axes, silence: Silence, height: float) -> None:
@@ -174,8 +177,9 @@ class Plot:
         panel.plot(middles, windows.p99_ms, color=P99, label="p99", **shape)
         panel.plot(middles, windows.p50_ms, color=P50, label="p50", **shape)
         panel.set_yscale("log")
-        known = [value for value in (*windows.p50_ms, *windows.p99_ms) if value > 0]
-        lowest, highest = min(known, default=1), max(known, default=10)
+        latencies_ms = [value for value in (*windows.p50_ms, *windows.p99_ms) if value > 0]
+        lowest = min(latencies_ms, default=1)
+        highest = max(latencies_ms, default=10)
         panel.set_ylim(10 ** math.floor(math.log10(lowest)), 10 ** math.ceil(math.log10(highest * 1.2)))
         panel.yaxis.set_major_formatter(ticker.FuncFormatter(_short))
         panel.yaxis.set_minor_formatter(ticker.NullFormatter())
@@ -196,8 +200,8 @@ class Plot:
             panel.add_patch(bar)
 
     def _draw_kinds(self, panel: Axes, kinds: Sequence[tuple[str, bool]], faults: Sequence[str]) -> None:
-        for lane, (kind, allowed) in enumerate(kinds, start=len(faults)):
-            self._draw_marks(panel, kind, allowed, lane)
+        for row, (kind, allowed) in enumerate(kinds, start=len(faults)):
+            self._draw_marks(panel, kind, allowed, row)
         labels = [*faults, *(f"{kind} (allowed)" if allowed else kind for kind, allowed in kinds)]
         panel.set_ylim(len(labels) - 0.4, -0.6)
         panel.set_yticks(range(len(labels)), labels)
@@ -207,13 +211,13 @@ class Plot:
         panel.grid(visible=False, axis="y")
         panel.set_title("Faults and anomalies" if kinds else "Faults", loc="left", fontsize=9, fontweight="bold")
 
-    def _draw_marks(self, panel: Axes, kind: str, allowed: bool, lane: int) -> None:
+    def _draw_marks(self, panel: Axes, kind: str, allowed: bool, row: int) -> None:
         colour = ALLOWED if allowed else ANOMALY
         shape: dict[str, Any] = {"marker": "X", "markersize": 7}
         if allowed:
             shape = {"marker": "o", "markersize": 5, "markerfacecolor": "white"}
         for number, (_, time, count) in enumerate(self._columns(allowed=allowed, kind=kind)):
-            (mark,) = panel.plot([time], [lane], color=colour, linestyle="none", **shape)
+            (mark,) = panel.plot([time], [row], color=colour, linestyle="none", **shape)
             gid = f"{'allowed' if allowed else 'anomaly'}-{kind}-{number}"
             mark.set_gid(gid)
             self._tips[gid] = f"{kind} at {time:.3f} s" + (f" and {count - 1} more close by" if count > 1 else "")
@@ -235,7 +239,7 @@ def _lanes(bands: Sequence[Band]) -> tuple[dict[str, int], list[str]]:
     """Assign a chart row to each fault name, and return the rows by name and their labels. Surplus names share the last row."""
     names = list(dict.fromkeys(band.name for band in bands))
     labels = names if len(names) <= LANES_MAX else [*names[: LANES_MAX - 1], OTHERS]
-    return {name: min(lane, LANES_MAX - 1) for lane, name in enumerate(names)}, labels
+    return {name: min(row, LANES_MAX - 1) for row, name in enumerate(names)}, labels
 
 
 def _short(value: float, _position: int | None) -> str:

@@ -206,10 +206,10 @@ def _operations(run: Timeline) -> Iterable[str]:
 
 def _table(name: str, heads: Sequence[tuple[str, str]], rows: Sequence[Sequence[str]]) -> str:
     """Render an HTML table of at most ROWS_MAX rows. Each of `heads` is a column's title and its CSS class."""
-    head = "".join(f'<th class="{shape}">{escape(text)}</th>' for text, shape in heads)
+    head = "".join(f'<th class="{style}">{escape(text)}</th>' for text, style in heads)
     body = "\n".join(
         "<tr>"
-        + "".join(f'<td class="{shape}">{escape(cell)}</td>' for cell, (_, shape) in zip(row, heads, strict=True))
+        + "".join(f'<td class="{style}">{escape(cell)}</td>' for cell, (_, style) in zip(row, heads, strict=True))
         + "</tr>"
         for row in rows[:ROWS_MAX]
     )

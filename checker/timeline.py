@@ -106,15 +106,15 @@ def timeline(operations: Sequence[Operation], bands: Sequence[Band], wanted: Col
     tally = _Tally(begin, end, width_s)
     for operation in operations:
         tally.add(operation)
-    everything = sorted(latency for window in tally.latencies for latency in window)
+    latencies = sorted(latency for window in tally.latencies for latency in window)
     return Timeline(
         begin=begin,
         end=end,
         windows=tally.windows(),
         outcomes=tally.outcomes,
         records=tally.records,
-        p50_ms=_percentile(everything, 0.50) * 1e3,
-        p99_ms=_percentile(everything, 0.99) * 1e3,
+        p50_ms=_percentile(latencies, 0.50) * 1e3,
+        p99_ms=_percentile(latencies, 0.99) * 1e3,
         times={index: operations[index].ended for index in wanted},
         _pulse=tally.pulse(),
     )
@@ -131,7 +131,9 @@ class _Tally:
     """An accumulator of record counts and latencies per time window."""
 
     def __init__(self, begin: float, end: float, width_s: float) -> None:
-        self._begin, self._end, self._width_s = begin, end, width_s
+        self._begin = begin
+        self._end = end
+        self._width_s = width_s
         # The last window takes what is left: half a width to one and a half, so that no sliver shows a rate of its own.
         count = max(1, round((end - begin) / width_s))
         self._acknowledged = [0] * count
@@ -141,7 +143,8 @@ class _Tally:
         self.outcomes: Counter[tuple[str, Outcome]] = Counter()
         self.records: Counter[str] = Counter()
         self._acknowledgments = array("d")
-        self._first_call, self._last_call = math.inf, -math.inf
+        self._first_call = math.inf
+        self._last_call = -math.inf
 
     def add(self, operation: Operation) -> None:
         self.outcomes[operation.kind, operation.outcome] += 1
@@ -195,7 +198,8 @@ class _Tally:
 def _span(operations: Sequence[Operation], bands: Sequence[Band]) -> tuple[float, float]:
     begins = [min((operation.invoked for operation in operations), default=math.inf), *(band.begin for band in bands)]
     ends = [max((operation.ended for operation in operations), default=-math.inf), *(band.end for band in bands)]
-    begin, end = min(begins), max(ends)
+    begin = min(begins)
+    end = max(ends)
     return (begin, end) if begin <= end else (0.0, 0.0)
 
 

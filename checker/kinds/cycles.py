@@ -69,8 +69,8 @@ class Dependencies:
         return {source: self.writes.get(source, none) | self.reads.get(source, none) for source in sources}
 
     def read_edges(self) -> Iterator[Edge]:
-        for place in self.joints:
-            yield from _read_edges(self.evidence, place)
+        for operation_index in self.joints:
+            yield from _read_edges(self.evidence, operation_index)
 
     def write_edges(self) -> Iterator[Edge]:
         for key in sorted(self.evidence.writers):
@@ -83,21 +83,27 @@ def find_cycles(evidence: Evidence) -> tuple[list[Anomaly], list[Anomaly]]:
     Forbidden is G1c of write-read edges alone. Allowed are G0, and G1c with a write-write edge. At most one cycle of each sort is
     reported per strongly connected component.
     """
-    joints = [place for place, operation in enumerate(evidence.history) if _is_joint(evidence, place, operation)]
+    joints = [
+        operation_index
+        for operation_index, operation in enumerate(evidence.history)
+        if _is_joint(evidence, operation_index, operation)
+    ]
     if not joints:
         return [], []
     dependencies = Dependencies(evidence, joints)
-    reads, writes, both = dependencies.reads, dependencies.writes, dependencies.both()
-    seen = [shortest_cycle(reads, part) for part in cyclic_parts(reads)]
-    written = [shortest_cycle(writes, part) for part in cyclic_parts(writes)]
-    mixed = [cycle for part in cyclic_parts(both) if (cycle := _mixed_cycle(dependencies, both, part)) is not None]
-    pairs = {pair for cycle in (*seen, *written, *mixed) for pair in _pairs(cycle)}
+    reads = dependencies.reads
+    writes = dependencies.writes
+    both = dependencies.both()
+    read_cycles = [shortest_cycle(reads, part) for part in cyclic_parts(reads)]
+    write_cycles = [shortest_cycle(writes, part) for part in cyclic_parts(writes)]
+    mixed_cycles = [cycle for part in cyclic_parts(both) if (cycle := _mixed_cycle(dependencies, both, part)) is not None]
+    pairs = {pair for cycle in (*read_cycles, *write_cycles, *mixed_cycles) for pair in _pairs(cycle)}
     read_edges = {edge[:2]: edge for edge in dependencies.read_edges() if edge[:2] in pairs}
     write_edges = {edge[:2]: edge for edge in dependencies.write_edges() if edge[:2] in pairs}
-    found = [_anomaly("G1c", "by write-read edges alone", read_edges, cycle) for cycle in seen]
-    allowed = [_anomaly("G0", "by write-write edges", write_edges, cycle) for cycle in written]
-    allowed += [_anomaly("G1c", "with a write-write edge in it", write_edges | read_edges, cycle) for cycle in mixed]
-    return found, allowed
+    forbidden = [_anomaly("G1c", "by write-read edges alone", read_edges, cycle) for cycle in read_cycles]
+    allowed = [_anomaly("G0", "by write-write edges", write_edges, cycle) for cycle in write_cycles]
+    allowed += [_anomaly("G1c", "with a write-write edge in it", write_edges | read_edges, cycle) for cycle in mixed_cycles]
+    return forbidden, allowed
 
 
 def _mixed_cycle(dependencies: Dependencies, both: Successors, part: list[int]) -> list[int] | None:
@@ -132,22 +138,22 @@ def _anomaly(kind: str, how: str, edges: Mapping[tuple[int, int], Edge], cycle: 
     return Anomaly(kind, keys.pop() if len(keys) == 1 else None, message, tuple(cycle), tuple(values))
 
 
-def _is_joint(evidence: Evidence, place: int, operation: Operation) -> bool:
+def _is_joint(evidence: Evidence, operation_index: int, operation: Operation) -> bool:
     """Return whether an operation is committed, and has several sends or both a send and a read."""
-    if len(operation.steps) < 2 or not evidence.is_committed(place):
+    if len(operation.steps) < 2 or not evidence.is_committed(operation_index):
         return False
     send_count = sum(1 for _ in sends_of(operation))
     return send_count > 1 or (send_count == 1 and any(poll.records for poll in polls_of(operation)))
 
 
-def _read_edges(evidence: Evidence, place: int) -> Iterator[Edge]:
-    if evidence.history[place].outcome is not Outcome.OK:
+def _read_edges(evidence: Evidence, operation_index: int) -> Iterator[Edge]:
+    if evidence.history[operation_index].outcome is not Outcome.OK:
         return
-    for poll in polls_of(evidence.history[place]):
+    for poll in polls_of(evidence.history[operation_index]):
         for _, value in poll.records:
             writer = evidence.committed_writer(poll.key, value)
-            if writer is not None and writer != place:
-                yield Edge(writer, place, poll.key, value)
+            if writer is not None and writer != operation_index:
+                yield Edge(writer, operation_index, poll.key, value)
 
 
 def _write_edges(evidence: Evidence, key: str, members: set[int]) -> Iterator[Edge]:
@@ -158,7 +164,8 @@ def _write_edges(evidence: Evidence, key: str, members: set[int]) -> Iterator[Ed
     log = evidence.logs.get(key)
     if log is None:
         return
-    source, value = None, ""
+    source = None
+    value = ""
     for index, offset in enumerate(log.offsets):
         next_value = log.at[offset]
         target = evidence.committed_writer(key, next_value)
@@ -166,4 +173,5 @@ def _write_edges(evidence: Evidence, key: str, members: set[int]) -> Iterator[Ed
             continue
         if source is not None and source != target:
             yield Edge(source, target, key, value, next_value)
-        source, value = target, next_value
+        source = target
+        value = next_value

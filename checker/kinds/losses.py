@@ -21,9 +21,9 @@ def find_lost_writes(evidence: Evidence) -> Iterator[Anomaly]:
         for value in sorted(log.first_index.keys() - readers.keys(), key=log.last_index):
             writer = evidence.committed_writer(key, value)
             if writer is not None and log.last_index(value) <= bound:
-                at = log.offsets[log.last_index(value)]
+                offset = log.offsets[log.last_index(value)]
                 seen = f"{farthest!r} at offset {log.offsets[bound]} was read by operation {readers[farthest]}"
-                message = f"{value!r} at offset {at} of operation {writer} was read by nobody, though {seen}"
+                message = f"{value!r} at offset {offset} of operation {writer} was read by nobody, though {seen}"
                 yield Anomaly("lost-write", key, message, (writer, readers[farthest]), (value, farthest))
 
 
@@ -37,9 +37,9 @@ def find_unseen(evidence: Evidence) -> tuple[list[Anomaly], list[str]]:
     anomalies: list[Anomaly] = []
     unjudged: list[str] = []
     for key, sends in sorted(missing.items()):
-        found = [anomaly for place, value in sends if (anomaly := _unseen(evidence, key, place, value, passes.get(key)))]
-        anomalies += found
-        if len(found) < len(sends):
+        unseen = [anomaly for writer, value in sends if (anomaly := _unseen(evidence, key, writer, value, passes.get(key)))]
+        anomalies += unseen
+        if len(unseen) < len(sends):
             unjudged.append(key)
     return anomalies, unjudged
 
@@ -55,11 +55,11 @@ def _never_polled(evidence: Evidence) -> dict[str, list[tuple[int, str]]]:
     return missing
 
 
-def _unseen(evidence: Evidence, key: str, place: int, value: str, latest: Pass | None) -> Anomaly | None:
-    acknowledged = evidence.history[place].completed
+def _unseen(evidence: Evidence, key: str, writer: int, value: str, latest: Pass | None) -> Anomaly | None:
+    acknowledged = evidence.history[writer].completed
     if latest is None or acknowledged is None or acknowledged > latest.begun:
         return None
     end = "found nothing at all" if latest.last is None else f"read to offset {evidence.logs[key].offsets[latest.last]}"
     reader = f"process {evidence.history[latest.place].process} started over later (operation {latest.place}) and {end}"
-    message = f"{value!r} was acknowledged to operation {place}, but polled by nobody; {reader}"
-    return Anomaly("unseen", key, message, (place, latest.place), (value,))
+    message = f"{value!r} was acknowledged to operation {writer}, but polled by nobody; {reader}"
+    return Anomaly("unseen", key, message, (writer, latest.place), (value,))

@@ -42,21 +42,21 @@ def _repeats(evidence: Evidence, key: str, witnesses: Witnesses) -> Iterator[Ano
 
 def _claim(evidence: Evidence, witnesses: Witnesses, key: str, offset: int, value: str) -> str:
     """Name the operation that first saw a value at an offset: "read by operation N" or "acknowledged to operation N"."""
-    place = witnesses[key, offset, value]
-    is_own = Send(key, value, offset) in evidence.history[place].steps
-    return f"{'acknowledged to' if is_own else 'read by'} operation {place}"
+    operation_index = witnesses[key, offset, value]
+    is_own = Send(key, value, offset) in evidence.history[operation_index].steps
+    return f"{'acknowledged to' if is_own else 'read by'} operation {operation_index}"
 
 
 def _witnesses(evidence: Evidence, wanted: set[tuple[str, int]]) -> Witnesses:
     """Return the first operation that saw each value at the wanted offsets, by partition, offset and value."""
-    found: Witnesses = {}
-    for place, operation in enumerate(evidence.history):
+    witnesses: Witnesses = {}
+    for operation_index, operation in enumerate(evidence.history):
         for step in operation.steps:
             if isinstance(step, Send):
-                if step.offset is not None and (step.key, step.offset) in wanted and evidence.is_committed(place):
-                    found.setdefault((step.key, step.offset, step.value), place)
+                if step.offset is not None and (step.key, step.offset) in wanted and evidence.is_committed(operation_index):
+                    witnesses.setdefault((step.key, step.offset, step.value), operation_index)
                 continue
             for offset, value in step.records:
                 if (step.key, offset) in wanted:
-                    found.setdefault((step.key, offset, value), place)
-    return found
+                    witnesses.setdefault((step.key, offset, value), operation_index)
+    return witnesses

@@ -43,51 +43,53 @@ def completed_passes(evidence: Evidence, keys: set[str]) -> dict[str, Pass]:
     latest: dict[str, Pass] = {}
     if not keys:
         return latest
-    for places in by_process(evidence.history).values():
-        for key, found in _last_passes(evidence, places, keys):
-            if _is_complete(found, evidence.read_ranges.get(key)) and (key not in latest or latest[key].begun < found.begun):
-                latest[key] = found
+    for operation_indexes in by_process(evidence.history).values():
+        for key, read_pass in _last_passes(evidence, operation_indexes, keys):
+            if _is_complete(read_pass, evidence.read_ranges.get(key)) and (
+                key not in latest or latest[key].begun < read_pass.begun
+            ):
+                latest[key] = read_pass
     return latest
 
 
-def _is_complete(found: Pass, read: tuple[int, int] | None) -> bool:
-    if read is None:
-        return found.is_declared and found.has_ended_empty
-    if found.first is None or found.last is None or found.first > read[0]:
+def _is_complete(read_pass: Pass, read_range: tuple[int, int] | None) -> bool:
+    if read_range is None:
+        return read_pass.is_declared and read_pass.has_ended_empty
+    if read_pass.first is None or read_pass.last is None or read_pass.first > read_range[0]:
         return False
-    return found.has_ended_empty or (found.is_declared and found.last >= read[1])
+    return read_pass.has_ended_empty or (read_pass.is_declared and read_pass.last >= read_range[1])
 
 
-def _last_passes(evidence: Evidence, places: list[int], keys: set[str]) -> Iterator[tuple[str, Pass]]:
+def _last_passes(evidence: Evidence, operation_indexes: list[int], keys: set[str]) -> Iterator[tuple[str, Pass]]:
     reader = Reader()
-    for place in places:
-        operation = evidence.history[place]
+    for operation_index in operation_indexes:
+        operation = evidence.history[operation_index]
         if operation.outcome is not Outcome.OK:
             continue
         if operation.kind in GIVING:
-            _give(reader, place, operation, keys)
+            _begin_passes(reader, operation_index, operation, keys)
         else:
-            _follow(evidence, reader, place, keys)
+            _follow(evidence, reader, operation_index, keys)
     yield from reader.passes.items()
 
 
-def _give(reader: Reader, place: int, operation: Operation, keys: set[str]) -> None:
+def _begin_passes(reader: Reader, operation_index: int, operation: Operation, keys: set[str]) -> None:
     """Apply an assign, seek or subscribe: begin a pass over each named partition. Assign and subscribe close the other passes."""
     reader.declares = True
     for key in keys:
         if names(operation, key):
-            reader.passes[key] = Pass(place, operation.invoked, is_declared=True)
+            reader.passes[key] = Pass(operation_index, operation.invoked, is_declared=True)
         elif operation.kind != "seek" and key in reader.passes:
             reader.passes[key].is_open = False
 
 
-def _follow(evidence: Evidence, reader: Reader, place: int, keys: set[str]) -> None:
+def _follow(evidence: Evidence, reader: Reader, operation_index: int, keys: set[str]) -> None:
     """Extend a reader's passes with the polls of one operation."""
-    operation = evidence.history[place]
+    operation = evidence.history[operation_index]
     polls = list(polls_of(operation))
     if operation.kind == "poll" and not any(poll.records for poll in polls):
-        for key, found in reader.passes.items():
-            found.has_ended_empty |= found.is_open and (not polls or any(poll.key == key for poll in polls))
+        for key, read_pass in reader.passes.items():
+            read_pass.has_ended_empty |= read_pass.is_open and (not polls or any(poll.key == key for poll in polls))
         return
     for poll in polls:
         if poll.key not in keys:
@@ -95,16 +97,16 @@ def _follow(evidence: Evidence, reader: Reader, place: int, keys: set[str]) -> N
         if poll.key not in reader.passes:
             if reader.declares:
                 continue
-            reader.passes[poll.key] = Pass(place, operation.invoked, is_declared=False)
+            reader.passes[poll.key] = Pass(operation_index, operation.invoked, is_declared=False)
         _extend(evidence, reader.passes[poll.key], poll)
 
 
-def _extend(evidence: Evidence, found: Pass, poll: Poll) -> None:
+def _extend(evidence: Evidence, read_pass: Pass, poll: Poll) -> None:
     if poll.records:
         indexes = evidence.logs[poll.key].indexes
-        found.first = indexes[poll.records[0][0]] if found.first is None else found.first
-        found.last = indexes[poll.records[-1][0]]
-    found.has_ended_empty = not poll.records
+        read_pass.first = indexes[poll.records[0][0]] if read_pass.first is None else read_pass.first
+        read_pass.last = indexes[poll.records[-1][0]]
+    read_pass.has_ended_empty = not poll.records
 
 
 def names(operation: Operation, key: str) -> bool:

@@ -29,26 +29,28 @@ Records = Sequence[tuple[int, str]]
 
 def find_internal_poll_steps(evidence: Evidence) -> Iterator[Anomaly]:
     """Yield anomalies for reads that skip records (int-poll-skip) or go backwards (int-nonmonotonic-poll) in one operation."""
-    for place, operation in enumerate(evidence.history):
+    for operation_index, operation in enumerate(evidence.history):
         for key, records in reads_by_key(operation).items():
             if len(records) > 1 and key not in operation.rebalanced:
-                yield from _internal_steps(evidence, place, key, records)
+                yield from _internal_steps(evidence, operation_index, key, records)
 
 
-def _internal_steps(evidence: Evidence, place: int, key: str, records: Records) -> Iterator[Anomaly]:
+def _internal_steps(evidence: Evidence, operation_index: int, key: str, records: Records) -> Iterator[Anomaly]:
     log = evidence.logs[key]
     offset, value = records[0]
     for next_offset, next_value in records[1:]:
         if next_offset != offset + 1:  # then nothing can lie between them
-            index, next_index = log.indexes[offset], log.indexes[next_offset]
-            way = f"operation {place} read {value!r} at offset {offset}, then {next_value!r} at {next_offset}"
+            index = log.indexes[offset]
+            next_index = log.indexes[next_offset]
+            description = f"operation {operation_index} read {value!r} at offset {offset}, then {next_value!r} at {next_offset}"
             if next_index - index > 1:
-                message = f"{way}, and skipped {describe_skip(log, index, next_index)}"
+                message = f"{description}, and skipped {describe_skip(log, index, next_index)}"
                 values = (value, next_value, *skipped_values(log, index, next_index))
-                yield Anomaly("int-poll-skip", key, message, (place,), values)
+                yield Anomaly("int-poll-skip", key, message, (operation_index,), values)
             elif next_index - index < 1:
-                yield Anomaly("int-nonmonotonic-poll", key, way, (place,), (value, next_value))
-        offset, value = next_offset, next_value
+                yield Anomaly("int-nonmonotonic-poll", key, description, (operation_index,), (value, next_value))
+        offset = next_offset
+        value = next_value
 
 
 @dataclass(slots=True)
@@ -78,19 +80,19 @@ def find_poll_steps(evidence: Evidence) -> tuple[list[Anomaly], list[Anomaly]]:
 
     Return the violations, by processes that assign partitions, and the allowed cases, by processes that subscribe.
     """
-    found: list[Anomaly] = []
+    violations: list[Anomaly] = []
     allowed: list[Anomaly] = []
-    for places in by_process(evidence.history).values():
+    for operation_indexes in by_process(evidence.history).values():
         reader = Reader()
-        for place in places:
-            operation = evidence.history[place]
+        for operation_index in operation_indexes:
+            operation = evidence.history[operation_index]
             if operation.kind in ("assign", "subscribe"):
                 _on_given(reader, operation)
             elif operation.kind == "seek":
                 _on_seek(reader, operation)
             elif operation.kind != "send":
-                (allowed if reader.is_subscribed else found).extend(_on_reads(evidence, reader, place))
-    return found, allowed
+                (allowed if reader.is_subscribed else violations).extend(_on_reads(evidence, reader, operation_index))
+    return violations, allowed
 
 
 def _on_given(reader: Reader, operation: Operation) -> None:
@@ -110,23 +112,23 @@ def _on_seek(reader: Reader, operation: Operation) -> None:
             reader.positions.pop(key, None)
 
 
-def _on_reads(evidence: Evidence, reader: Reader, place: int) -> Iterator[Anomaly]:
-    operation = evidence.history[place]
+def _on_reads(evidence: Evidence, reader: Reader, operation_index: int) -> Iterator[Anomaly]:
+    operation = evidence.history[operation_index]
     for key in operation.rebalanced:
         reader.positions.pop(key, None)
     reads = reads_by_key(operation)
     for key, records in reads.items():
         position = reader.positions.get(key)
-        if position is not None and (anomaly := _step(evidence, key, position, place, records[0])) is not None:
+        if position is not None and (anomaly := _step(evidence, key, position, operation_index, records[0])) is not None:
             yield anomaly
-        _move(evidence, reader, place, key, records[-1])
+        _move(evidence, reader, operation_index, key, records[-1])
     if operation.outcome is Outcome.UNKNOWN and not reads:
         reader.positions = {key: position for key, position in reader.positions.items() if not position.may_start_over}
         for position in reader.positions.values():
             position.high = math.inf
 
 
-def _step(evidence: Evidence, key: str, position: Position, place: int, record: tuple[int, str]) -> Anomaly | None:
+def _step(evidence: Evidence, key: str, position: Position, operation_index: int, record: tuple[int, str]) -> Anomaly | None:
     """Compare the first polled record with the reader's position, and return an anomaly if it skips or goes backwards."""
     log = evidence.logs[key]
     offset, value = record
@@ -136,21 +138,21 @@ def _step(evidence: Evidence, key: str, position: Position, place: int, record: 
     if position.may_start_over and index <= evidence.read_ranges.get(key, (0, 0))[0]:
         return None
     before = f"operation {position.place} left off with {position.value!r} at offset {log.offsets[position.low]}"
-    way = f"{before}, operation {place} of the same process went on with {value!r} at {offset}"
-    operations = (position.place, place)
+    description = f"{before}, operation {operation_index} of the same process went on with {value!r} at {offset}"
+    operations = (position.place, operation_index)
     if index <= position.low:
-        return Anomaly("nonmonotonic-poll", key, way, operations, (position.value, value))
+        return Anomaly("nonmonotonic-poll", key, description, operations, (position.value, value))
     high = int(position.high)
-    message = f"{way}, and skipped {describe_skip(log, high, index)}"
+    message = f"{description}, and skipped {describe_skip(log, high, index)}"
     return Anomaly("poll-skip", key, message, operations, (position.value, value, *skipped_values(log, high, index)))
 
 
-def _move(evidence: Evidence, reader: Reader, place: int, key: str, record: tuple[int, str]) -> None:
+def _move(evidence: Evidence, reader: Reader, operation_index: int, key: str, record: tuple[int, str]) -> None:
     """Update the reader's position in a partition with the last record that an operation polled."""
     offset, value = record
     index = evidence.logs[key].indexes[offset]
-    if evidence.history[place].outcome is Outcome.OK:
-        reader.positions[key] = Position(place, low=index, value=value, high=index)
+    if evidence.history[operation_index].outcome is Outcome.OK:
+        reader.positions[key] = Position(operation_index, low=index, value=value, high=index)
     elif key in reader.positions:
         position = reader.positions[key]
         position.high = max(position.high, index)

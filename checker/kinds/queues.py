@@ -41,12 +41,15 @@ def find_queue_anomalies(evidence: Evidence) -> tuple[list[Anomaly], list[str]]:
 
 def _gather(history: Sequence[Operation]) -> dict[str, Queue]:
     queues: dict[str, Queue] = defaultdict(Queue)
-    places = [place for place, one in enumerate(history) if one.group is not None and one.outcome is not Outcome.FAIL]
-    for place in sorted(places, key=lambda place: history[place].invoked):
-        operation = history[place]
+    indexes = [
+        index for index, candidate in enumerate(history) if candidate.group is not None and candidate.outcome is not Outcome.FAIL
+    ]
+    for index in sorted(indexes, key=lambda index: history[index].invoked):
+        operation = history[index]
         assert operation.group is not None
-        queue, is_ok = queues[operation.group], operation.outcome is Outcome.OK
-        seen = [(place, record) for record in operation.records]
+        queue = queues[operation.group]
+        is_ok = operation.outcome is Outcome.OK
+        seen = [(index, record) for record in operation.records]
         if operation.kind == "accept":
             _keep_first(queue.maybe_accepted, seen)
         if not is_ok:
@@ -59,13 +62,13 @@ def _gather(history: Sequence[Operation]) -> dict[str, Queue]:
             case "dead":
                 _keep_first(queue.dead, seen)
             case "drained":
-                queue.drained |= dict.fromkeys(operation.keys, place)
+                queue.drained |= dict.fromkeys(operation.keys, index)
     return queues
 
 
 def _keep_first(first: dict[Position, Seen], seen: list[Seen]) -> None:
-    for one in seen:
-        first.setdefault((one[1].key, one[1].offset), one)
+    for entry in seen:
+        first.setdefault((entry[1].key, entry[1].offset), entry)
 
 
 def _is_before(earlier: Operation, later: Operation) -> bool:
@@ -88,21 +91,23 @@ def _unfinished(evidence: Evidence, group: str, queue: Queue) -> Iterator[Anomal
 
 def _returned(evidence: Evidence, group: str, queue: Queue) -> Iterator[Anomaly]:
     """Yield queue-return for each record that was delivered after its acceptance or rejection was confirmed."""
-    for place, record in queue.deliveries:
-        if (found := queue.confirmed.get((record.key, record.offset))) is None:
+    for delivery, record in queue.deliveries:
+        confirmation = queue.confirmed.get((record.key, record.offset))
+        if confirmation is None:
             continue
-        end, ended = found
+        end, ended = confirmation
         # A delivery with a lower count is an earlier one, which has waited in the network or in its client.
-        if record.count >= ended.count and _is_before(evidence.history[end], evidence.history[place]):
+        if record.count >= ended.count and _is_before(evidence.history[end], evidence.history[delivery]):
             message = f"group {group!r} got {record.value!r} at offset {record.offset} again, after operation {end} had ended it"
-            yield Anomaly("queue-return", record.key, message, (end, place), (record.value,))
+            yield Anomaly("queue-return", record.key, message, (end, delivery), (record.value,))
 
 
 def _accepted_and_dead(evidence: Evidence, group: str, queue: Queue) -> Iterator[Anomaly]:
-    for position, (letter, record) in queue.dead.items():
-        if (found := queue.confirmed.get(position)) is not None and evidence.history[found[0]].kind == "accept":
+    for position, (dead_letter, record) in queue.dead.items():
+        confirmation = queue.confirmed.get(position)
+        if confirmation is not None and evidence.history[confirmation[0]].kind == "accept":
             message = f"group {group!r} accepted {record.value!r} at offset {record.offset}, which also has a dead-letter record"
-            yield Anomaly("accepted-and-dead", record.key, message, (found[0], letter), (record.value,))
+            yield Anomaly("accepted-and-dead", record.key, message, (confirmation[0], dead_letter), (record.value,))
 
 
 def _overtaken(evidence: Evidence, group: str, queue: Queue) -> Iterator[Anomaly]:
@@ -112,15 +117,15 @@ def _overtaken(evidence: Evidence, group: str, queue: Queue) -> Iterator[Anomaly
     """
     history = evidence.history
     chains: dict[tuple[str, str], list[Seen]] = defaultdict(list)
-    for place, record in queue.deliveries:
+    for delivery, record in queue.deliveries:
         if record.order is not None:
-            chains[record.key, record.order].append((place, record))
+            chains[record.key, record.order].append((delivery, record))
     for (key, order), chain in sorted(chains.items()):
         latest: Seen | None = None  # the latest acceptance at a lower offset, or at this one
-        for place, record in sorted(chain, key=lambda seen: seen[1].offset):
-            if latest is not None and latest[1].offset < record.offset and _is_before(history[place], history[latest[0]]):
+        for delivery, record in sorted(chain, key=lambda seen: seen[1].offset):
+            if latest is not None and latest[1].offset < record.offset and _is_before(history[delivery], history[latest[0]]):
                 message = f"group {group!r} got {record.value!r} of {order!r} before {latest[1].value!r} was accepted"
-                yield Anomaly("queue-order", key, message, (place, latest[0]), (record.value, latest[1].value))
+                yield Anomaly("queue-order", key, message, (delivery, latest[0]), (record.value, latest[1].value))
             accepted = None if (key, record.offset) in queue.dead else queue.maybe_accepted.get((key, record.offset))
             if accepted is not None and (latest is None or history[accepted[0]].invoked > history[latest[0]].invoked):
                 latest = accepted

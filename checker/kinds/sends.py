@@ -34,49 +34,53 @@ def find_internal_send_steps(evidence: Evidence) -> tuple[list[Anomaly], list[An
 
     Sends in reverse order (int-nonmonotonic-send) are violations. Other records between them (int-send-skip) are allowed.
     """
-    found: list[Anomaly] = []
+    violations: list[Anomaly] = []
     allowed: list[Anomaly] = []
-    for place, operation in enumerate(evidence.history):
+    for operation_index, operation in enumerate(evidence.history):
         if len(operation.steps) < 2:
             continue
         for key, sends in sends_by_key(operation).items():
-            placed = _placed(evidence, place, sends)
+            placed = _placed(evidence, operation_index, sends)
             for before, after in pairwise(placed):
                 if after.log_index <= before.log_index:
-                    found.append(_backwards("int-nonmonotonic-send", evidence, key, before, after))
+                    violations.append(_backwards("int-nonmonotonic-send", evidence, key, before, after))
                 elif after.log_index > before.log_index + 1 and after.nth == before.nth + 1:
                     allowed.append(_skip(evidence, key, before, after))
-    return found, allowed
+    return violations, allowed
 
 
 def find_send_steps(evidence: Evidence) -> Iterator[Anomaly]:
     """Yield nonmonotonic-send for each operation whose send is not after an earlier send of the same process in the log."""
-    for places in by_process(evidence.history).values():
+    for operation_indexes in by_process(evidence.history).values():
         latest: dict[str, Placed] = {}
-        for place in places:
-            is_ok = evidence.history[place].outcome is Outcome.OK
-            for key, sends in sends_by_key(evidence.history[place]).items():
-                placed = _placed(evidence, place, sends)
+        for operation_index in operation_indexes:
+            is_ok = evidence.history[operation_index].outcome is Outcome.OK
+            for key, sends in sends_by_key(evidence.history[operation_index]).items():
+                placed = _placed(evidence, operation_index, sends)
                 if not placed:
                     continue
                 before = latest.get(key)
-                if before is not None and placed[0].log_index <= before.log_index and _precedes(evidence, before.place, place):
+                if (
+                    before is not None
+                    and placed[0].log_index <= before.log_index
+                    and _precedes(evidence, before.place, operation_index)
+                ):
                     yield _backwards("nonmonotonic-send", evidence, key, before, placed[0])
                 if is_ok:
                     latest[key] = placed[-1]
 
 
-def _placed(evidence: Evidence, place: int, sends: list[Send]) -> list[Placed]:
+def _placed(evidence: Evidence, operation_index: int, sends: list[Send]) -> list[Placed]:
     placed = []
     for nth, send in enumerate(sends):
-        index = evidence.index_of_send(place, send)
+        index = evidence.index_of_send(operation_index, send)
         if index is not None:
-            placed.append(Placed(place, send.value, index, nth))
+            placed.append(Placed(operation_index, send.value, index, nth))
     return placed
 
 
-def _precedes(evidence: Evidence, place: int, later: int) -> bool:
-    completed = evidence.history[place].completed
+def _precedes(evidence: Evidence, operation_index: int, later: int) -> bool:
+    completed = evidence.history[operation_index].completed
     return completed is not None and completed <= evidence.history[later].invoked
 
 

@@ -48,22 +48,22 @@ def _anomaly(half: Half, missing: Send, how: str, witness: int) -> Anomaly:
 
 
 def _halves(evidence: Evidence) -> Iterator[Half]:
-    for place, operation in enumerate(evidence.history):
+    for operation_index, operation in enumerate(evidence.history):
         if operation.kind != "txn" or operation.outcome is Outcome.FAIL or len(operation.steps) < 2:
             continue
-        found: list[tuple[int, Send]] = []
+        read_sends: list[tuple[int, Send]] = []
         missing: list[Send] = []
         for send in sends_of(operation):
-            if evidence.writers[send.key][send.value] != place:
+            if evidence.writers[send.key][send.value] != operation_index:
                 continue  # another operation sent the value too, and counts as its writer
             reader = evidence.readers.get(send.key, {}).get(send.value)
             if reader is None:
                 missing.append(send)
             else:
-                found.append((reader, send))
-        if found and missing:
-            reader, read = min(found, key=lambda one: evidence.history[one[0]].ended)
-            yield Half(place, read, reader, missing)
+                read_sends.append((reader, send))
+        if read_sends and missing:
+            reader, read = min(read_sends, key=lambda read_send: evidence.history[read_send[0]].ended)
+            yield Half(operation_index, read, reader, missing)
 
 
 def _passed_by(evidence: Evidence, send: Send, farthest: str | None) -> tuple[str, int] | None:

@@ -15,7 +15,8 @@ def find_aborted_reads(evidence: Evidence) -> Iterator[Anomaly]:
     """Yield an aborted-read anomaly for each value that was read although its write failed."""
     for writer, operation in enumerate(evidence.history):
         for send in sends_of(operation) if operation.outcome is Outcome.FAIL else ():
-            key, value = send.key, send.value
+            key = send.key
+            value = send.value
             reader = evidence.readers.get(key, {}).get(value)
             if reader is not None and evidence.writers[key][value] == writer:
                 message = f"{value!r} was read by operation {reader}, but its write, operation {writer}, had failed"
@@ -24,10 +25,10 @@ def find_aborted_reads(evidence: Evidence) -> Iterator[Anomaly]:
 
 def find_intermediate_reads(evidence: Evidence) -> Iterator[Anomaly]:
     """Yield an intermediate-read anomaly for each value that was read before its transaction's commit was requested."""
-    endings = {place: operation.ending for place, operation in enumerate(evidence.history) if operation.ending is not None}
+    endings = {index: operation.ending for index, operation in enumerate(evidence.history) if operation.ending is not None}
     if not endings:
         return
-    named: set[tuple[str, str]] = set()
+    reported: set[tuple[str, str]] = set()
     for reader, operation in enumerate(evidence.history):
         if operation.outcome is not Outcome.OK or operation.completed is None:
             continue
@@ -35,8 +36,8 @@ def find_intermediate_reads(evidence: Evidence) -> Iterator[Anomaly]:
             writers = evidence.writers.get(poll.key, {})
             for offset, value in poll.records:
                 writer = writers.get(value, reader)
-                if operation.completed < endings.get(writer, operation.completed) and (poll.key, value) not in named:
-                    named.add((poll.key, value))
+                if operation.completed < endings.get(writer, operation.completed) and (poll.key, value) not in reported:
+                    reported.add((poll.key, value))
                     read = (
                         f"{value!r} at offset {offset} was read by operation {reader}, which was over at {operation.completed} s"
                     )
@@ -46,17 +47,17 @@ def find_intermediate_reads(evidence: Evidence) -> Iterator[Anomaly]:
 
 def find_precommitted_reads(evidence: Evidence) -> Iterator[Anomaly]:
     """Yield a precommitted-read anomaly for each value that an operation polled from its own sends, whatever its outcome."""
-    for place, operation in enumerate(evidence.history):
+    for index, operation in enumerate(evidence.history):
         if len(operation.steps) < 2:
             continue
-        own = {(send.key, send.value) for send in sends_of(operation)}
-        for poll in polls_of(operation) if own else ():
+        own_sends = {(send.key, send.value) for send in sends_of(operation)}
+        for poll in polls_of(operation) if own_sends else ():
             for offset, value in poll.records:
-                if (poll.key, value) in own:
+                if (poll.key, value) in own_sends:
                     message = (
-                        f"operation {place} polled its own send, {value!r} at offset {offset}, before it could have committed"
+                        f"operation {index} polled its own send, {value!r} at offset {offset}, before it could have committed"
                     )
-                    yield Anomaly("precommitted-read", poll.key, message, (place,), (value,))
+                    yield Anomaly("precommitted-read", poll.key, message, (index,), (value,))
 
 
 def count_unwritten(evidence: Evidence) -> int:
