@@ -333,9 +333,13 @@ class LocalProcesses:
         The nodes take turns, because the first one copies the objects for all. Each report is in its node's log.
         """
         for node in nodes:
-            words = [f"--from={url}", f"--config={node.config_file}", f"--nodes={','.join(str(one.node_id) for one in nodes)}"]
-            words += (f"--set={key}={value}" for key, value in self._settings_of(node).items())
-            child = spawn([*self._node_command, "restore", *words], node.log_file, environment(), die_with_parent=True)
+            options = [
+                f"--from={url}",
+                f"--config={node.config_file}",
+                f"--nodes={','.join(str(member.node_id) for member in nodes)}",
+            ]
+            options += (f"--set={key}={value}" for key, value in self._settings_of(node).items())
+            child = spawn([*self._node_command, "restore", *options], node.log_file, environment(), die_with_parent=True)
             self._children[node.node_id] = child
             while (code := child.poll()) is None:  # as long as the copy takes; each of its requests has a timeout
                 self._on_wait()
@@ -356,12 +360,12 @@ class LocalProcesses:
         }
 
     def _spawn(self, node: LocalNode) -> None:
-        own = self._settings_of(node)
-        settings = [word for key, value in own.items() for word in ("--set", f"{key}={value}")]
-        command = [*self._node_command, *node.run_words, *settings]
+        node_settings = self._settings_of(node)
+        options = [word for key, value in node_settings.items() for word in ("--set", f"{key}={value}")]
+        command = [*self._node_command, *node.run_words, *options]
         # A cluster that has always been open starts also after a test has created users or ACLs.
         had_own_listeners = self.directory / "own-listeners"
-        if own.keys() & {"kafka_listen", "kafka_protocols"}:
+        if node_settings.keys() & {"kafka_listen", "kafka_protocols"}:
             had_own_listeners.touch()
         variables = environment() | ({} if had_own_listeners.exists() else {"QUORUMLOG_AUTHORIZATION": "none"})
         self._children[node.node_id] = spawn(command, node.log_file, variables, die_with_parent=self._die_with_parent)
@@ -412,7 +416,8 @@ def unreadiness(address: str, on_warning: Callable[[str], None] = lambda _: None
     except (OSError, http.client.HTTPException):
         # Perhaps http_tls is set. The certificate is not verified, because the node is on this machine.
         no_trust = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-        no_trust.check_hostname, no_trust.verify_mode = False, ssl.CERT_NONE
+        no_trust.check_hostname = False
+        no_trust.verify_mode = ssl.CERT_NONE
         secure = http.client.HTTPSConnection(host, int(port), timeout=PROBE_TIMEOUT_S, context=no_trust)
     try:
         return _requested(secure, on_warning)

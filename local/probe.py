@@ -73,10 +73,10 @@ class Metadata:
         if self.brokers != available:
             yield f"nodes {sorted(available)} run, and nodes {sorted(self.brokers)} are in service"
         for topic, partitions in self.topics.items():
-            for index, placement in enumerate(partitions):
-                running = available.intersection(placement.replicas)
-                if running and (placement.leader not in running or placement.in_sync != running):
-                    yield f"{topic}-{index} has the leader {placement.leader}, and {sorted(placement.in_sync)} of {sorted(running)} in sync"
+            for index, part in enumerate(partitions):
+                running = available.intersection(part.replicas)
+                if running and (part.leader not in running or part.in_sync != running):
+                    yield f"{topic}-{index} has the leader {part.leader}, and {sorted(part.in_sync)} of {sorted(running)} in sync"
 
 
 @dataclass(frozen=True, slots=True)

@@ -80,17 +80,17 @@ class _Spawner:
     """
 
     def __init__(self) -> None:
-        self._orders: queue.SimpleQueue[tuple[Callable[[], Process], Future[Process]]] = queue.SimpleQueue()
+        self._requests: queue.SimpleQueue[tuple[Callable[[], Process], Future[Process]]] = queue.SimpleQueue()
         threading.Thread(target=self._serve, name="quorumlog-spawner", daemon=True).start()
 
     def run(self, start: Callable[[], Process]) -> Process:
         future: Future[Process] = Future()
-        self._orders.put((start, future))
+        self._requests.put((start, future))
         return future.result(timeout=30)
 
     def _serve(self) -> None:
         while True:
-            start, future = self._orders.get()
+            start, future = self._requests.get()
             try:
                 future.set_result(start())
             except BaseException as error:
@@ -148,13 +148,13 @@ def is_paused(pid: int) -> bool:
     return _ask(pid, psutil.Process.status) == psutil.STATUS_STOPPED
 
 
-def _ask(pid: int, question: Callable[[psutil.Process], T]) -> T | None:
+def _ask(pid: int, query: Callable[[psutil.Process], T]) -> T | None:
     """Return the result of a psutil query about a process, or None if the process is gone or not readable.
 
     On macOS, psutil raises SystemError for some exiting processes.
     """
     try:
-        return question(psutil.Process(pid))
+        return query(psutil.Process(pid))
     except (psutil.Error, OSError, SystemError):
         return None
 

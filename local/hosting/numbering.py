@@ -48,19 +48,15 @@ def chosen_nodes(number: int, *, count: int, earlier: Collection[int]) -> list[i
 
     Raises LocalClusterError if an earlier node belongs to another host.
     """
-    host_nodes = nodes_of_host(number)
-    if foreign := sorted(set(earlier) - set(host_nodes)):
-        former_number = host_number_of(foreign[0])
-        advice = (
-            f"It was host {former_number}: correct host, or the order of hosts"
-            if former_number
-            else "Keep node_ids on this machine"
-        )
+    own_ids = nodes_of_host(number)
+    if foreign := sorted(set(earlier) - set(own_ids)):
+        old_host = host_number_of(foreign[0])
+        advice = f"It was host {old_host}: correct host, or the order of hosts" if old_host else "Keep node_ids on this machine"
         raise LocalClusterError(
-            f"data_dir has node {foreign[0]}, but this is host {number}, with the nodes {host_nodes[0]} to {host_nodes[-1]}. {advice}"
+            f"data_dir has node {foreign[0]}, but this is host {number}, with the nodes {own_ids[0]} to {own_ids[-1]}. {advice}"
         )
-    kept = {host_nodes[0], *earlier}
-    return sorted([*kept, *[node for node in host_nodes if node not in kept][: max(0, count - len(kept))]])
+    kept = {own_ids[0], *earlier}
+    return sorted([*kept, *[node for node in own_ids if node not in kept][: max(0, count - len(kept))]])
 
 
 def check_voters_stay(settings_file: Path, voters: str) -> None:

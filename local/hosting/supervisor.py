@@ -41,35 +41,40 @@ class _Supervised:
         self.process: Process | None = None
         self._commands = commands
         self._cores = cores
-        self._index = 0
+        self._command_index = 0
         self._restarts = Restarts()
-        self._began = self._due = 0.0
+        self._started_at = self._next_start_at = 0.0
 
     def step(self, now: float, say: Callable[[str], None]) -> None:
         """Start the node's next command if it is due, or schedule a restart if its process has exited. `now` is in seconds."""
         if self.process is None:
-            if now >= self._due:
+            if now >= self._next_start_at:
                 self._start(now, say)
         elif (code := self.process.poll()) is not None:
             self.process = None
-            if code == 0 and self._index + 1 < len(self._commands):
-                self._index += 1
+            if code == 0 and self._command_index + 1 < len(self._commands):
+                self._command_index += 1
                 self._start(now, say)
             else:
-                self._pause(now, say, describe_exit(code))
+                self._schedule_restart(now, say, describe_exit(code))
 
     def _start(self, now: float, say: Callable[[str], None]) -> None:
-        self._began = now
+        self._started_at = now
         try:
             self.process = spawn(
-                self._commands[self._index], None, environment(), die_with_parent=True, cores=self._cores, blocked=[signal.SIGHUP]
+                self._commands[self._command_index],
+                None,
+                environment(),
+                die_with_parent=True,
+                cores=self._cores,
+                blocked=[signal.SIGHUP],
             )
         except OSError as error:  # too many processes, for example: the other nodes must go on
-            self._pause(now, say, f"cannot be started: {error}")
+            self._schedule_restart(now, say, f"cannot be started: {error}")
 
-    def _pause(self, now: float, say: Callable[[str], None], reason: str) -> None:
-        self._index, pause_s = 0, self._restarts.pause_s(now - self._began)
-        self._due = now + pause_s
+    def _schedule_restart(self, now: float, say: Callable[[str], None], reason: str) -> None:
+        self._command_index, pause_s = 0, self._restarts.pause_s(now - self._started_at)
+        self._next_start_at = now + pause_s
         say(f"node {self.node.node_id} {reason}; it starts again in {pause_s:g} s")
 
 
@@ -108,24 +113,27 @@ class Supervisor:
         """Start and restart the nodes until `check` raises an exception. `check` is called several times per second."""
         while True:
             check()
-            for one in self._supervised:
-                if self._may_start(one.node):
-                    one.step(time.monotonic(), self._say)
+            for supervised in self._supervised:
+                if self._may_start(supervised.node):
+                    supervised.step(time.monotonic(), self._say)
             time.sleep(POLL_S)
 
     def reload(self) -> None:
         """Send SIGHUP to the nodes. They start with it blocked, so it does not end a process that has no handler."""
-        for one in self._supervised:
-            if one.process is not None:
-                one.process.send_signal(signal.SIGHUP)
+        for supervised in self._supervised:
+            if supervised.process is not None:
+                supervised.process.send_signal(signal.SIGHUP)
 
     def stop(self, timeout_s: float = STOP_TIMEOUT_S) -> bool:
         """Stop all nodes cleanly and at the same time. After `timeout_s`, kill those that are left, and return False."""
-        processes = {one.node.node_id: one.process for one in self._supervised if one.process is not None}
+        processes = {
+            supervised.node.node_id: supervised.process for supervised in self._supervised if supervised.process is not None
+        }
         for process in processes.values():
             if process.poll() is None:
                 os.kill(process.pid, signal.SIGTERM)
-        deadline, is_clean = time.monotonic() + timeout_s, True
+        deadline = time.monotonic() + timeout_s
+        is_clean = True
         for node_id, process in processes.items():
             if process.returncode is None and not wait_gone(process.pid, max(deadline - time.monotonic(), 0)):
                 self._say(f"node {node_id} has not stopped within {timeout_s:g} s, and is killed")

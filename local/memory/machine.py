@@ -58,7 +58,8 @@ class Machine:
 
     def __init__(self, config: NodeConfig, around: Surroundings, *, kafka: Port, http: Port) -> None:
         self.node_id = config.node_id
-        self.kafka, self.http = kafka, http
+        self.kafka = kafka
+        self.http = http
         self.medium = Medium()
         self.clock = LoopClock()
         self.log: deque[str] = deque(maxlen=LOG_LINES_MAX)
@@ -69,7 +70,9 @@ class Machine:
         self._opened = ExitStack()  # by the process
 
     def format(self) -> None:
-        store, config, voters = MemoryStore(self.medium), self.config, sorted(self.config.voter_addresses)
+        store = MemoryStore(self.medium)
+        config = self.config
+        voters = sorted(self.config.voter_addresses)
         format_quorum(store, cluster_id=config.cluster_id, node_id=self.node_id, storage_id=str(uuid.uuid4()), voters=voters)
 
     async def restore(self, old: MemoryObjects, nodes: Sequence[NodeId]) -> None:
@@ -104,7 +107,7 @@ class Machine:
         self._note("start")
         self._process = process = Process(self.log.append)
         tasks = self._tasks_of(process)
-        process.run(tasks.spawn, self._live(process, tasks), "start")
+        process.run(tasks.spawn, self._start_node(process, tasks), "start")
 
     def kill(self) -> None:
         process = self._running()
@@ -144,7 +147,8 @@ class Machine:
         """Send a Kafka request directly to the node, bypassing injected faults, and return the response. Raises OSError."""
         if self.node is None:
             raise ConnectionRefusedError(f"node {self.node_id} is {self.state}")
-        process, response = self._running(), bytearray()
+        process = self._running()
+        response = bytearray()
         task = process.run(self._tasks_of(process).spawn, _respond(self.node, frame, response), "request of the test")
         await asyncio.wait({task}, timeout=timeout_s)
         task.cancel()
@@ -154,7 +158,7 @@ class Machine:
 
     # --- the life of a process
 
-    async def _live(self, process: Process, tasks: Tasks) -> None:
+    async def _start_node(self, process: Process, tasks: Tasks) -> None:
         if process.is_dead:
             return
         peers = MemoryPeers(self.node_id, process, tasks, self._around.links, self._around.listening)

@@ -135,7 +135,7 @@ class Machines:
         return sum(counts)
 
     def inject(self, injection: Injection) -> None:
-        self.around.injections[:] = [*(earlier for earlier in self.around.injections if earlier.is_active), injection]
+        self.around.injections[:] = [*(fault for fault in self.around.injections if fault.is_active), injection]
 
     def repair(self) -> None:
         """End the faults of links, disks, clocks, requests and the object store."""

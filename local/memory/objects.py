@@ -128,7 +128,9 @@ class MemoryObjects:
         await self._request("list", folder)
         seen = {key: self._info(key) for key in self.objects if key.startswith(prefix)}
         since = self._now() - self.faults.stale_listings_s
-        seen.update((key, before) for at, key, before in reversed(self._changes) if at > since and key.startswith(prefix))
+        seen.update(
+            (key, before) for changed_at, key, before in reversed(self._changes) if changed_at > since and key.startswith(prefix)
+        )
         return sorted(info for info in seen.values() if info is not None)
 
     def list_pages(self, folder: str = "", *, after: str = "") -> AsyncIterator[Sequence[ObjectInfo]]:
@@ -207,12 +209,14 @@ class _Pages(AsyncIterator[Sequence[ObjectInfo]]):
     """
 
     def __init__(self, store: MemoryObjects, folder: str, after: str) -> None:
-        self._store, self._folder, self._after = store, folder, after
+        self._store = store
+        self._folder = folder
+        self._after = after
         self._found: Iterator[ObjectInfo] | None = None
 
     async def __anext__(self) -> Sequence[ObjectInfo]:
         is_first = self._found is None
-        self._found = self._found or (one for one in await self._store.list(self._folder) if one.key > self._after)
+        self._found = self._found or (info for info in await self._store.list(self._folder) if info.key > self._after)
         if not (page := list(islice(self._found, PAGE_KEYS_MAX))):
             raise StopAsyncIteration
         if not is_first:

@@ -90,7 +90,8 @@ class Connection(asyncio.Protocol, asyncio.Transport):
         self.protocol = process.run(make_protocol)
         self._port = port
         self._process = process
-        self._incoming, self._outgoing = Channel(links, (CLIENTS, node_id)), Channel(links, (node_id, CLIENTS))
+        self._incoming = Channel(links, (CLIENTS, node_id))
+        self._outgoing = Channel(links, (node_id, CLIENTS))
         self._unread_bytes = self._unsent_bytes = 0
         self._bytes_left: int | None = None
         self._wants_to_read = True
@@ -195,7 +196,7 @@ class Connection(asyncio.Protocol, asyncio.Transport):
             self._socket.pause_reading()
 
 
-def _shut_down(one: socket.socket) -> None:
+def _shut_down(sock: socket.socket) -> None:
     """Shut down a socket in both directions. Closing it is not enough, because a process that the test has forked has a copy."""
     with suppress(OSError):  # the client has gone already
-        one.shutdown(socket.SHUT_RDWR)
+        sock.shutdown(socket.SHUT_RDWR)

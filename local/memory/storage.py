@@ -28,7 +28,9 @@ class Medium:
         return Volume(VOLUME_BYTES, 0 if self.is_full else VOLUME_BYTES)
 
     def repair(self) -> None:
-        self.fails_next_sync, self.is_full, self.sync_s = False, False, 0.0
+        self.fails_next_sync = False
+        self.is_full = False
+        self.sync_s = 0.0
 
 
 class _Access:
@@ -66,8 +68,8 @@ class MemoryDisk(_Access):
         return self._find(_names(path)) is not None
 
     def list(self, path: str) -> builtins.list[str]:
-        found = self._find(_names(path))
-        return sorted(found) if isinstance(found, dict) else []
+        entry = self._find(_names(path))
+        return sorted(entry) if isinstance(entry, dict) else []
 
     def make_directory(self, path: str, *, durable: bool = True) -> None:
         directory = self.medium().root
@@ -79,7 +81,8 @@ class MemoryDisk(_Access):
 
     def rename(self, old: str, new: str) -> None:
         (source, old_name), (target, new_name) = self._place(old), self._place(new)
-        moved, replaced = source.get(old_name), target.get(new_name)
+        moved = source.get(old_name)
+        replaced = target.get(new_name)
         if moved is None or new.startswith(f"{old}/"):
             raise StorageError(f"cannot rename {old} to {new}: it does not exist, or it would contain itself")
         if replaced is not None and replaced is not moved and (type(replaced) is not type(moved) or self.list(new)):
@@ -108,10 +111,10 @@ class MemoryDisk(_Access):
         """Do nothing, because all files are in memory."""
 
     def read_file(self, path: str) -> bytes:
-        found = self._find(_names(path))
-        if not isinstance(found, bytearray):
+        entry = self._find(_names(path))
+        if not isinstance(entry, bytearray):
             raise FileNotFoundError(path)
-        return bytes(found)
+        return bytes(entry)
 
     def write_atomic(self, path: str, data: bytes) -> None:
         directory, name = self._place(path)
@@ -126,10 +129,10 @@ class MemoryDisk(_Access):
         self.medium().has_failed_sync = False
 
     def _find(self, names: Sequence[str]) -> "Directory | bytearray | None":
-        found: Directory | bytearray | None = self.medium().root
+        entry: Directory | bytearray | None = self.medium().root
         for name in names:
-            found = found.get(name) if isinstance(found, dict) else None
-        return found
+            entry = entry.get(name) if isinstance(entry, dict) else None
+        return entry
 
     def _place(self, path: str) -> tuple[Directory, str]:
         *parents, name = _names(path)
@@ -162,7 +165,8 @@ class MemoryFile:
     def sync(self) -> None:
         medium = self._disk.medium()
         if medium.fails_next_sync:
-            medium.fails_next_sync, medium.has_failed_sync = False, True
+            medium.fails_next_sync = False
+            medium.has_failed_sync = True
             raise StorageError(f"cannot sync {self.path}: input/output error (injected)")
 
     def is_cached(self, offset: int, size: int) -> bool:
