@@ -38,7 +38,7 @@ def even_limit(partition_count: int) -> float:
 
 
 def verdict(loads: Sequence[Load], keys: Sequence[HeavyKey], sampled: int) -> list[str]:
-    """Return sentences that say whether a partition is hot, and why. `keys` are the heaviest keys, in descending order."""
+    """Return sentences that say whether a partition is hot, and why. `keys` are the heaviest by records, descending."""
     if len(loads) == 1:
         return ["The topic has one partition: keys make no difference."]
     if sampled < RECORDS_MIN:
