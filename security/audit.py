@@ -38,7 +38,7 @@ class AuditTrail:
 
     node_id: int
     _lines: list[bytes] = field(default_factory=list)
-    _held_bytes: int = 0
+    _buffered_bytes: int = 0
     _round_ends: float = 0.0
     _bytes: Counter[str] = field(default_factory=Counter)  # bytes logged in this round, by kind of event
     _left_out: Counter[str] = field(default_factory=Counter)  # events that a limit dropped in this round, by kind
@@ -60,19 +60,21 @@ class AuditTrail:
     def take(self, now: float, wall_ms: int) -> bytes:
         """Remove and return the lines buffered since the last call. The caller must write them."""
         self._end_round(now, wall_ms)
-        lines, self._lines, self._held_bytes = self._lines, [], 0
+        lines = self._lines
+        self._lines = []
+        self._buffered_bytes = 0
         return b"".join(lines)
 
     def _write(self, event: str, fields: Fields, wall_ms: int, kind: str = "") -> bool:
         """Append a JSON line to the buffer. If a size limit is reached, count the event as dropped and return False."""
         kind = kind or event
-        if self._bytes[kind] >= ROUND_BYTES_MAX or self._held_bytes >= HELD_BYTES_MAX:
+        if self._bytes[kind] >= ROUND_BYTES_MAX or self._buffered_bytes >= HELD_BYTES_MAX:
             self._left_out[kind] += 1
             return False
         time = datetime.fromtimestamp(wall_ms / 1000, UTC).isoformat(timespec="milliseconds")
         line = json.dumps({"time": time, "node": self.node_id, "event": event, **fields}).encode() + b"\n"
         self._bytes[kind] += len(line)
-        self._held_bytes += len(line)
+        self._buffered_bytes += len(line)
         self._lines.append(line)
         return True
 
@@ -80,8 +82,11 @@ class AuditTrail:
         """Start a new round if the current one is over, and log the counts of its dropped and repeated events."""
         if now < self._round_ends:
             return
-        repeated, left_out = self._repeated, self._left_out
-        self._repeated, self._left_out, self._bytes = {}, Counter(), Counter()
+        repeated = self._repeated
+        left_out = self._left_out
+        self._repeated = {}
+        self._left_out = Counter()
+        self._bytes = Counter()
         self._round_ends = now + ROUND_S
         for event, count in left_out.items():
             self._write("left out", {"of": event, "count": count}, wall_ms)
@@ -98,7 +103,7 @@ def shown(message: Struct, known_settings: frozenset[str]) -> Any:
 
     Bytes are omitted, and the values of unknown settings are hidden. Long strings and lists are truncated.
     """
-    return _shown(message, known_settings, iter(range(VALUES_MAX)))
+    return _redact(message, known_settings, iter(range(VALUES_MAX)))
 
 
 def errors_in(body: Any) -> list[dict[str, Any]]:
@@ -106,7 +111,7 @@ def errors_in(body: Any) -> list[dict[str, Any]]:
     return list(islice(_errors(body), VALUES_MAX))
 
 
-def _shown(value: Any, known_settings: frozenset[str], budget: Iterator[int]) -> Any:
+def _redact(value: Any, known_settings: frozenset[str], budget: Iterator[int]) -> Any:
     """Redact and truncate one value recursively. Each list item consumes one element of the shared `budget`."""
     match value:
         case Struct():
@@ -114,10 +119,13 @@ def _shown(value: Any, known_settings: frozenset[str], budget: Iterator[int]) ->
             fields = {name: getattr(value, name) for name in names if name not in NOT_SHOWN}
             if isinstance(fields.get("value"), str) and fields.get("name") not in known_settings:
                 fields["value"] = "(hidden)"
-            is_shown = {name: held not in (None, "", ()) and not isinstance(held, bytes) for name, held in fields.items()}
-            return {name: _shown(held, known_settings, budget) for name, held in fields.items() if is_shown[name]}
+            is_shown = {
+                name: field_value not in (None, "", ()) and not isinstance(field_value, bytes)
+                for name, field_value in fields.items()
+            }
+            return {name: _redact(field_value, known_settings, budget) for name, field_value in fields.items() if is_shown[name]}
         case tuple():
-            items = [_shown(item, known_settings, budget) for item, _ in zip(value, budget, strict=False)]
+            items = [_redact(item, known_settings, budget) for item, _ in zip(value, budget, strict=False)]
             return items if len(items) == len(value) else [*items, f"and {len(value) - len(items)} more"]
         case str():
             return value if len(value) <= TEXT_MAX else value[:TEXT_MAX] + "..."

@@ -93,9 +93,9 @@ class Rules:
 
     def remove(self, acl: Acl) -> None:
         """Remove an ACL, which must be in the index."""
-        about = self._by_name[_resource_of(acl)]
-        _drop(about, acl.principal, acl)
-        if not about:
+        by_principal = self._by_name[_resource_of(acl)]
+        _drop(by_principal, acl.principal, acl)
+        if not by_principal:
             del self._by_name[_resource_of(acl)]
         _drop(self._by_principal, (acl.resource_type, acl.principal), acl)
         if acl.pattern_type is PatternType.PREFIXED:
@@ -109,16 +109,16 @@ class Rules:
 
         With `principal`, yield only the ACLs for that principal or for `User:*`.
         """
-        names = [(PatternType.LITERAL, name)]
+        patterns = [(PatternType.LITERAL, name)]
         if name != WILDCARD:
-            names.append((PatternType.LITERAL, WILDCARD))
+            patterns.append((PatternType.LITERAL, WILDCARD))
         if lengths := self._prefix_lengths.get(resource_type):
-            names += [(PatternType.PREFIXED, name[:length]) for length in lengths if length <= len(name)]
-        for pattern_type, held in names:
-            found = self._by_name.get((resource_type, pattern_type, held))
-            if found is None:
+            patterns += [(PatternType.PREFIXED, name[:length]) for length in lengths if length <= len(name)]
+        for pattern_type, resource_name in patterns:
+            by_principal = self._by_name.get((resource_type, pattern_type, resource_name))
+            if by_principal is None:
                 continue
-            yield from chain.from_iterable(found.values() if principal is None else _applying(found, principal))
+            yield from chain.from_iterable(by_principal.values() if principal is None else _applying(by_principal, principal))
 
     def of(self, resource_type: ResourceType, principal: str) -> Iterator[Acl]:
         """Return the ACLs on all resources of this type that name the principal or `User:*`."""
@@ -130,16 +130,16 @@ def _resource_of(acl: Acl) -> tuple[ResourceType, PatternType, str]:
     return acl.resource_type, acl.pattern_type, acl.resource_name
 
 
-def _applying(found: dict[str, Found], principal: str) -> tuple[Iterable[Acl], Iterable[Acl]]:
+def _applying(by_principal: dict[str, Found], principal: str) -> tuple[Iterable[Acl], Iterable[Acl]]:
     """Return the ACLs that name the principal, and those for `User:*`."""
-    return found.get(principal, ()), found.get(EVERYBODY, ()) if principal != EVERYBODY else ()
+    return by_principal.get(principal, ()), by_principal.get(EVERYBODY, ()) if principal != EVERYBODY else ()
 
 
-def _drop(held: dict[K, Found], key: K, acl: Acl) -> None:
+def _drop(index: dict[K, Found], key: K, acl: Acl) -> None:
     """Remove the ACL from the set under `key`, and delete the set if it becomes empty."""
-    del held[key][acl]
-    if not held[key]:
-        del held[key]
+    del index[key][acl]
+    if not index[key]:
+        del index[key]
 
 
 def decide(about: Iterable[Acl], policy: AccessPolicy, question: Question) -> Decision:
@@ -147,16 +147,17 @@ def decide(about: Iterable[Acl], policy: AccessPolicy, question: Question) -> De
     principal, host, operation = question[:3]
     if not policy.is_enforced or principal in policy.super_users:
         return Decision(True)
-    is_known, allowed = False, None
+    has_acls = False
+    allowing_acl = None
     for acl in about:
-        is_known = True
+        has_acls = True
         if _matches(acl, principal, host, operation):
             if acl.permission is Permission.DENY:
                 return Decision(False, acl)
-            allowed = allowed or acl
-    if allowed is not None:
-        return Decision(True, allowed)
-    return Decision(policy.allow_without_acl and not is_known)
+            allowing_acl = allowing_acl or acl
+    if allowing_acl is not None:
+        return Decision(True, allowing_acl)
+    return Decision(policy.allow_without_acl and not has_acls)
 
 
 def decide_among_tenants(about: Iterable[Acl], policy: AccessPolicy, question: Question, relation: Relation) -> Decision:
@@ -214,10 +215,10 @@ class Authorizer:
         """
         if records is None or old.access.acls is not self._acls or image.access.acls is self._acls:
             return
-        held = old.access.acls
+        old_acls = old.access.acls
         for acl in dict.fromkeys(record.acl for record in records if isinstance(record, AclRecord)):
-            if (acl in held) is not (acl in image.access.acls):
-                (self._rules.remove if acl in held else self._rules.add)(acl)
+            if (acl in old_acls) is not (acl in image.access.acls):
+                (self._rules.remove if acl in old_acls else self._rules.add)(acl)
         self._acls = image.access.acls
         self._remembered.clear()
 
@@ -232,11 +233,11 @@ class Authorizer:
         question = (str(client.principal), client.host, operation, resource_type, name)
         access = self.image().access
         is_current = access.acls is self._acls and access.tenants is self._tenants
-        if is_current and (known := self._remembered.get(question)) is not None:
-            return known
+        if is_current and (cached := self._remembered.get(question)) is not None:
+            return cached
         # Rules for others matter only if a resource without any is open to all.
-        applying = None if self.policy.allow_without_acl else question[0]
-        is_allowed = self._decide(self._current_rules().about(resource_type, name, applying), question).is_allowed
+        principal_filter = None if self.policy.allow_without_acl else question[0]
+        is_allowed = self._decide(self._current_rules().about(resource_type, name, principal_filter), question).is_allowed
         if len(name) <= NAME_REMEMBERED_MAX:  # clients choose names, and groups can have very long ones
             if len(self._remembered) >= REMEMBERED_MAX:
                 self._remembered.clear()
@@ -269,8 +270,8 @@ class Authorizer:
     def tenant_of(self, client: Client) -> Tenant | None:
         """Return the tenant to which the client is confined. None for super users, or if authorization is off."""
         principal = str(client.principal)
-        is_free = not self.policy.is_enforced or principal in self.policy.super_users
-        return None if is_free else tenant_of(tenants_of(self.image()), principal)
+        is_unrestricted = not self.policy.is_enforced or principal in self.policy.super_users
+        return None if is_unrestricted else tenant_of(tenants_of(self.image()), principal)
 
     def allows_any(self, client: Client, operation: Operation, resource_type: ResourceType) -> bool:
         """Return whether the client may perform the operation on at least one resource of this type (KIP-679).
@@ -283,18 +284,20 @@ class Authorizer:
         rules = self._current_rules().of(resource_type, principal) if self.policy.is_enforced else ()
         return allows_any(rules, self.policy, principal, client.host, operation)
 
-    def _decide(self, about: Iterable[Acl], question: Question) -> Decision:
+    def _decide(self, acls: Iterable[Acl], question: Question) -> Decision:
         relation = relation_of(tenants_of(self.image()), question[0], *question[3:]) if self._tenants else Relation.NONE
-        return decide_among_tenants(about, self.policy, question, relation)
+        return decide_among_tenants(acls, self.policy, question, relation)
 
     def _current_rules(self) -> Rules:
         """Return the index of ACLs, rebuilt if it is stale. Clear the cached decisions if ACLs or tenants changed."""
-        acls, tenants = self.image().access.acls, self.image().access.tenants
+        acls = self.image().access.acls
+        tenants = self.image().access.tenants
         if tenants is not self._tenants:
             self._tenants = tenants
             self._remembered.clear()
         if acls is not self._acls:
-            self._acls, self._rules = acls, Rules(acls)
+            self._acls = acls
+            self._rules = Rules(acls)
             self._remembered.clear()
         return self._rules
 

@@ -45,8 +45,8 @@ class Element(Value, frozen=True):
 
 def subject_name(certificate: bytes) -> str:
     """Return the subject of a DER certificate as RFC 2253 text. Raise ValueError if it cannot be read."""
-    (whole,) = _elements(certificate)
-    body = next(_elements(whole.content))
+    (outer_sequence,) = _elements(certificate)
+    body = next(_elements(outer_sequence.content))
     fields = [field for field in _elements(body.content) if field.tag != EXPLICIT_0]
     if len(fields) <= SUBJECT_INDEX:
         raise ValueError("the certificate has no subject")
@@ -70,16 +70,18 @@ def _attribute(kind: Element, value: Element) -> str:
 
 def _escaped(text: str) -> str:
     """Escape special characters, NUL, and leading and trailing spaces and carriage returns, as Java does."""
-    text = "".join(f"\\{one}" if one in ESCAPED else "\\00" if one == "\0" else one for one in text)
+    text = "".join(f"\\{character}" if character in ESCAPED else "\\00" if character == "\0" else character for character in text)
     inner = text.strip(" \r")
     start = text.index(inner)
-    before, after = text[:start], text[start + len(inner) :]
-    return "".join(f"\\{one}" for one in before) + inner + "".join(f"\\{one}" for one in after)
+    before = text[:start]
+    after = text[start + len(inner) :]
+    return "".join(f"\\{character}" for character in before) + inner + "".join(f"\\{character}" for character in after)
 
 
 def _object_identifier(content: bytes) -> str:
     """Decode a DER object identifier to dotted form: the bytes 55 04 03 become `2.5.4.3`."""
-    numbers, number = [], 0
+    numbers = []
+    number = 0
     for byte in content:
         number = number << 7 | byte & 0x7F
         if byte < 0x80:
@@ -93,7 +95,8 @@ def _elements(content: bytes) -> Iterator[Element]:
     """Yield the consecutive DER elements in `content`, without descending into them."""
     position = 0
     while position < len(content):
-        start, size = position + 2, content[position + 1]
+        start = position + 2
+        size = content[position + 1]
         if size >= 0x80:  # the length has more than one byte
             count = size & 0x7F
             size = int.from_bytes(content[start : start + count], "big")

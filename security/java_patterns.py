@@ -45,40 +45,42 @@ COMMENT = re.compile(r"(?:\s|#.*)+", re.ASCII)
 def compile_java(pattern: str) -> re.Pattern[str]:
     """Compile a Java regular expression to a Python pattern. Raise ValueError if it is invalid or cannot be translated."""
     try:
-        return re.compile(_Translation(QUOTED.sub(_unquoted, pattern)).whole(), re.ASCII)
+        return re.compile(_Translation(QUOTED.sub(_escape_quoted, pattern)).whole(), re.ASCII)
     except (re.error, OverflowError, RecursionError) as error:
         raise ValueError(getattr(error, "msg", str(error))) from error
 
 
-def _unquoted(found: re.Match[str]) -> str:
+def _escape_quoted(match: re.Match[str]) -> str:
     """Replace the characters of a quoted section by hexadecimal escapes. Leave other escapes unchanged."""
-    return found[0] if found[1] is None else "".join(rf"\x{{{ord(character):x}}}" for character in found[1])
+    return match[0] if match[1] is None else "".join(rf"\x{{{ord(character):x}}}" for character in match[1])
 
 
 class _Translation:
     """A left-to-right translator of one Java pattern. It writes each character and class with the flags that apply to it."""
 
     def __init__(self, pattern: str) -> None:
-        self._text, self._at = pattern, 0
+        self._text = pattern
+        self._at = 0
         self._flags = frozenset[str]()
 
     def whole(self) -> str:
         """Return the whole pattern in Python's syntax."""
-        parts, outer = [], []  # `outer`: the flags outside each open group
+        parts = []
+        outer_flags = []  # the flags outside each open group
         while self._has_more():
-            if found := self._take(FLAGS):
-                if found[3] == ":":
-                    outer.append(self._flags)
+            if match := self._take(FLAGS):
+                if match[3] == ":":
+                    outer_flags.append(self._flags)
                     parts.append("(?:")
-                self._flags = self._flags.union(found[1]).difference(found[2] or "")
-            elif found := self._take(GROUP):
-                outer.append(self._flags)
-                parts.append(f"(?P<{found[1]}>" if found[1] else found[0])
-            elif outer and self._skip(")"):
-                self._flags = outer.pop()
+                self._flags = self._flags.union(match[1]).difference(match[2] or "")
+            elif match := self._take(GROUP):
+                outer_flags.append(self._flags)
+                parts.append(f"(?P<{match[1]}>" if match[1] else match[0])
+            elif outer_flags and self._skip(")"):
+                self._flags = outer_flags.pop()
                 parts.append(")")
-            elif found := self._take(REPETITION):
-                parts.append(found[0])
+            elif match := self._take(REPETITION):
+                parts.append(match[0])
             else:
                 parts.append(self._with_flags(self._atom()))
         return "".join(parts)
@@ -91,9 +93,10 @@ class _Translation:
 
     def _atom(self) -> str:
         """Consume and translate one backreference, anchor, dot, character class or literal character."""
-        first, second = self._text[self._at], self._text[self._at + 1 : self._at + 2]
-        if found := self._take(REFERENCE):
-            return f"(?P={found[1]})" if found[1] else found[0]
+        first = self._text[self._at]
+        second = self._text[self._at + 1 : self._at + 2]
+        if reference := self._take(REFERENCE):
+            return f"(?P={reference[1]})" if reference[1] else reference[0]
         if first == "\\" and second in OUTSIDE_CLASSES:
             self._at += 2
             return OUTSIDE_CLASSES[second]
@@ -103,14 +106,14 @@ class _Translation:
             return first
         if first in "){":
             raise ValueError(f"unexpected {first!r}")
-        return self._set() or re.escape(self._character())
+        return self._character_class() or re.escape(self._character())
 
-    def _set(self) -> str | None:
+    def _character_class(self) -> str | None:
         """Consume and translate a bracketed or named character class. Return None if none follows."""
         if self._skip("["):
             return self._brackets()
-        if found := self._take(PROPERTY):
-            return f"[{'^' * (found[1] == 'P')}{_members(found[2] or found[3] or '', is_unicode='U' in self._flags)}]"
+        if match := self._take(PROPERTY):
+            return f"[{'^' * (match[1] == 'P')}{_members(match[2] or match[3] or '', is_unicode='U' in self._flags)}]"
         for letter in "dDsSwWhHvV":
             if self._skip("\\" + letter):
                 if letter.lower() in CLASSES:
@@ -132,7 +135,7 @@ class _Translation:
             if self._skip("&&"):
                 unions.append([])
             else:
-                unions[-1].append(self._set() or self._range())
+                unions[-1].append(self._character_class() or self._range())
         raise ValueError("a class of characters is not closed")
 
     def _range(self) -> str:
@@ -144,9 +147,9 @@ class _Translation:
 
     def _character(self) -> str:
         """Consume one literal or escaped character, and return the character that it denotes."""
-        if found := self._take(CODE):
-            digits = found[1] or found[2] or found[3]
-            return chr(int(digits, 16) if digits else int(found[4], 8) if found[4] else ord(found[5]) ^ 64)
+        if code := self._take(CODE):
+            digits = code[1] or code[2] or code[3]
+            return chr(int(digits, 16) if digits else int(code[4], 8) if code[4] else ord(code[5]) ^ 64)
         is_escaped = self._skip("\\")
         character = self._text[self._at : self._at + 1]
         self._at += 1
@@ -166,9 +169,9 @@ class _Translation:
 
     def _take(self, token: re.Pattern[str]) -> re.Match[str] | None:
         """Consume `token` if it matches at the current position, and return the match."""
-        found = token.match(self._text, self._at)
-        self._at = found.end() if found else self._at
-        return found
+        match = token.match(self._text, self._at)
+        self._at = match.end() if match else self._at
+        return match
 
     def _skip(self, text: str) -> bool:
         """Consume `text` if it comes next, and return whether it did."""
@@ -179,10 +182,10 @@ class _Translation:
 
 def _members(name: str, *, is_unicode: bool) -> str:
     """Return the characters of a POSIX class or Unicode property, as ranges for use inside brackets."""
-    bare = re.sub(r"^(Is|(sc|script|gc|general_category)=)", "", name)
+    unprefixed = re.sub(r"^(Is|(sc|script|gc|general_category)=)", "", name)
     if name in POSIX and not (is_unicode and name.lower() in PROPERTIES):
         return POSIX[name]
-    return "".join(map(_ranges, PROPERTIES.get(bare.lower(), bare).split() or [""]))
+    return "".join(map(_ranges, PROPERTIES.get(unprefixed.lower(), unprefixed).split() or [""]))
 
 
 @cache
@@ -193,9 +196,9 @@ def _ranges(name: str) -> str:
     options = re2.Options()
     options.log_errors = False
     try:
-        runs = re2.compile(rf"\p{{{name.title()}}}+".encode(), options)
+        run_pattern = re2.compile(rf"\p{{{name.title()}}}+".encode(), options)
     except re2.error:
         raise ValueError(f"the property {name!r} is not supported; known are POSIX classes, categories and scripts") from None
     characters = "".join(map(chr, range(0xD800))) + "\0" + "".join(map(chr, range(0xE000, sys.maxunicode + 1)))
-    found = (run.group().decode() for run in runs.finditer(characters.encode()))
-    return "".join(f"{re.escape(run[0])}-{re.escape(run[-1])}" for run in found)
+    matched_runs = (run.group().decode() for run in run_pattern.finditer(characters.encode()))
+    return "".join(f"{re.escape(run[0])}-{re.escape(run[-1])}" for run in matched_runs)

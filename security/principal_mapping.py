@@ -34,18 +34,18 @@ class Rule(Value, frozen=True):
         name = self.pattern.sub(self._expanded, subject)
         return name.lower() if self.case == "L" else name.upper() if self.case == "U" else name
 
-    def _expanded(self, found: re.Match[str]) -> str:
+    def _expanded(self, match: re.Match[str]) -> str:
         """Return the replacement with its escapes resolved, and `$1` and `${name}` filled in from the match."""
 
         def expand(reference: re.Match[str]) -> str:
             if reference[1] is not None:
                 return reference[1]
-            if reference[3] in found.re.groupindex:
-                return found[reference[3]] or ""
+            if reference[3] in match.re.groupindex:
+                return match[reference[3]] or ""
             digits = reference[2] or ""
             for length in range(len(digits), 0, -1):  # as many digits as name a group
-                if int(digits[:length]) <= found.re.groups:
-                    return (found[int(digits[:length])] or "") + digits[length:]
+                if int(digits[:length]) <= match.re.groups:
+                    return (match[int(digits[:length])] or "") + digits[length:]
             return reference[0]  # as in Kafka: literal
 
         return REFERENCE.sub(expand, self.replacement)
@@ -53,14 +53,15 @@ class Rule(Value, frozen=True):
 
 def parse_rules(text: str) -> tuple[Rule, ...]:
     """Parse a comma-separated list of mapping rules. Raise a ValueError that names the first invalid rule."""
-    rules, position = [], 0
+    rules = []
+    position = 0
     text = text.strip()
     while position < len(text):
-        found = RULE.match(text, position)
-        if found is None:
+        match = RULE.match(text, position)
+        if match is None:
             raise ValueError(f"{text[position:]!r} does not begin with DEFAULT or RULE:pattern/replacement/, /L or /U")
-        rules.append(Rule(None) if found[1] else _rule(*found.group(2, 3, 4)))
-        position = found.end()
+        rules.append(Rule(None) if match[1] else _rule(*match.group(2, 3, 4)))
+        position = match.end()
     return tuple(rules)
 
 

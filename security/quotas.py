@@ -39,7 +39,9 @@ class Limit(Value, frozen=True):
 
 def limit_of_client(quotas: Quotas, key: str, user: str, client_id: str) -> Limit | None:
     """Return the most specific limit of the quota `key` for this user and client id, or None if there is none."""
-    by_client, by_user, by_both = QuotaEntity(None, client_id), QuotaEntity(user), QuotaEntity(user, client_id)
+    by_client = QuotaEntity(None, client_id)
+    by_user = QuotaEntity(user)
+    by_both = QuotaEntity(user, client_id)
     for entity, sharers in (
         (by_both, by_both),
         (QuotaEntity(user, DEFAULT_ENTITY), by_both),
@@ -57,15 +59,15 @@ def limit_of_client(quotas: Quotas, key: str, user: str, client_id: str) -> Limi
 
 def limit_of_address(quotas: Quotas, key: str, ip: str) -> Limit | None:
     """Return the limit of the quota `key` for this IP address, or else the default for addresses, or None."""
-    for named in (ip, DEFAULT_ENTITY):
-        if (value := _value(quotas, QuotaEntity(ip=named), key)) is not None:
+    for entity_ip in (ip, DEFAULT_ENTITY):
+        if (value := _value(quotas, QuotaEntity(ip=entity_ip), key)) is not None:
             return Limit(value, QuotaEntity(ip=ip))
     return None
 
 
 def _value(quotas: Quotas, entity: QuotaEntity, key: str) -> float | None:
-    held = quotas.get(entity)
-    return None if held is None else held.get(key)
+    values = quotas.get(entity)
+    return None if values is None else values.get(key)
 
 
 class Reserve:
@@ -77,7 +79,8 @@ class Reserve:
         """Start with a full reserve, which holds `burst_s` seconds' worth at the rate of the limit."""
         self._burst_s = burst_s
         # In seconds at the rate of the limit: a lower limit must not make clients wait for what the former one allowed.
-        self._taken_s, self._at = 0.0, 0.0
+        self._taken_s = 0.0
+        self._at = 0.0  # when `_taken_s` was last updated
 
     def use(self, amount: float, limit: float, now: float, wait_max_s: float = inf) -> float:
         """Charge `amount` to the reserve, and return the seconds until it is no longer overdrawn.
@@ -86,7 +89,8 @@ class Reserve:
         negative `amount` refunds a charge made at the same `now`.
         """
         taken_s = max(0.0, self._taken_s - (now - self._at)) + amount / limit
-        self._taken_s, self._at = min(taken_s, self._burst_s + wait_max_s), now
+        self._taken_s = min(taken_s, self._burst_s + wait_max_s)
+        self._at = now
         return self._taken_s - self._burst_s
 
 
@@ -109,29 +113,29 @@ class Usage:
     def limit(self, key: str, name: str, client_id: str = "") -> Limit | None:
         """Return a client's limit for the quota `key`, if any. `name` is the user, or the IP address for an address quota."""
         # A client chooses its id, and could fill the memory with long ones.
-        requested = _, name, client_id = key, name[:NAME_LENGTH_MAX], client_id[:NAME_LENGTH_MAX]
-        if requested in self._limits:
-            return self._limits[requested]
+        cache_key = _, name, client_id = key, name[:NAME_LENGTH_MAX], client_id[:NAME_LENGTH_MAX]
+        if cache_key in self._limits:
+            return self._limits[cache_key]
         if len(self._limits) >= REMEMBERED_MAX:
             self._limits.clear()
         if key in OF_ADDRESSES:
-            found = limit_of_address(self.quotas, key, name)
+            limit = limit_of_address(self.quotas, key, name)
         else:
-            found = limit_of_client(self.quotas, key, name, client_id)
-        self._limits[requested] = found
-        return found
+            limit = limit_of_client(self.quotas, key, name, client_id)
+        self._limits[cache_key] = limit
+        return limit
 
     def use(self, key: str, limit: Limit, amount: float, now: float, wait_max_s: float = inf) -> float:
         """Charge `amount` to the limit, and return the seconds that the client must wait, at most `wait_max_s`.
 
         A result of 0 or less means no wait.
         """
-        used = self._used.get((key, limit.sharers))
-        if used is None:
-            used = Reserve(BURST_OF_MUTATIONS_S if key == CONTROLLER_MUTATION_RATE else BURST_S)
-            self._used[key, limit.sharers] = used
+        reserve = self._used.get((key, limit.sharers))
+        if reserve is None:
+            reserve = Reserve(BURST_OF_MUTATIONS_S if key == CONTROLLER_MUTATION_RATE else BURST_S)
+            self._used[key, limit.sharers] = reserve
             if len(self._used) > REMEMBERED_MAX:
                 self._used.popitem(last=False)
         else:
             self._used.move_to_end((key, limit.sharers))
-        return used.use(amount, limit.value, now, wait_max_s)
+        return reserve.use(amount, limit.value, now, wait_max_s)

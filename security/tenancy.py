@@ -40,11 +40,12 @@ def tenant_of(tenants: Tenants, principal: str) -> Tenant | None:
 def relation_of(tenants: Tenants, principal: str, resource_type: ResourceType, name: str) -> Relation:
     """Classify the principal as owner, guest or outsider of the resource, or return NONE if no tenant is involved."""
     owner_of = tenants.owner_of_transactions if resource_type is ResourceType.TRANSACTIONAL_ID else tenants.owner
-    own, owner = tenant_of(tenants, principal), owner_of(name) if resource_type in PREFIXED else None
-    if own is None:
+    client_tenant = tenant_of(tenants, principal)
+    resource_tenant = owner_of(name) if resource_type in PREFIXED else None
+    if client_tenant is None:
         is_shared = resource_type not in PREFIXED and bool(tenants.by_name)
-        return Relation.OUTSIDER if owner is not None or is_shared else Relation.NONE
-    return Relation.OWNER if own is owner else Relation.GUEST
+        return Relation.OUTSIDER if resource_tenant is not None or is_shared else Relation.NONE
+    return Relation.OWNER if client_tenant is resource_tenant else Relation.GUEST
 
 
 def rules_that_count(about: Iterable[Acl], relation: Relation, operation: Operation) -> list[Acl]:

@@ -115,9 +115,11 @@ def expiring(token: DelegationToken, *, by: str, period_ms: int, now_ms: int) ->
     return replace(token, expires_ms=min(token.max_ms, now_ms + period_ms))
 
 
-def _check_change(token: DelegationToken, by: str, now_ms: int) -> None:
+def _check_change(token: DelegationToken, principal: str, now_ms: int) -> None:
     """Raise ClusterError if the principal may not renew or expire the token, or if the token has expired."""
-    if not is_party(token, by):
-        raise ClusterError(ErrorCode.delegation_token_owner_mismatch, f"{by} neither owns nor renews this delegation token")
+    if not is_party(token, principal):
+        raise ClusterError(
+            ErrorCode.delegation_token_owner_mismatch, f"{principal} neither owns nor renews this delegation token"
+        )
     if not is_valid(token, now_ms):
         raise ClusterError(ErrorCode.delegation_token_expired, "the delegation token has expired")

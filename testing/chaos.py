@@ -87,8 +87,8 @@ class Chaos:
         self._running.result()
 
     def __str__(self) -> str:
-        zero = self.bands[0].begin if self.bands else 0.0
-        lines = [f"{band.begin - zero:6.2f} s to {band.end - zero:6.2f} s  {band.name}" for band in self.bands]
+        first_begin = self.bands[0].begin if self.bands else 0.0
+        lines = [f"{band.begin - first_begin:6.2f} s to {band.end - first_begin:6.2f} s  {band.name}" for band in self.bands]
         return "\n".join([f"faults of seed {self.seed}:", *lines])
 
     def _begin_next(self) -> Step:

@@ -178,7 +178,7 @@ def _sections(item: pytest.Item) -> Iterator[tuple[str, str]]:
     """Yield the titles and texts for a failed test's report: the end of each node's log, and how to repeat the faults."""
     clusters = (_fixture(item, name) for name in ("quorumlog_cluster", "quorumlog", "quorumlog_shared"))
     # A project can have a fixture of its own with such a name, and a test can close its cluster.
-    if cluster := next((one for one in clusters if getattr(one, "is_up", False)), None):
+    if cluster := next((candidate for candidate in clusters if getattr(candidate, "is_up", False)), None):
         for node in cluster.nodes:
             yield f"log of quorumlog node {node.node_id}", "\n".join(cluster.log(node.node_id).splitlines()[-LOG_LINES:])
     if chaos := item.stash.get(CHAOS, None):

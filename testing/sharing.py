@@ -11,14 +11,15 @@ from quorumlog.local.memory.cluster import Cluster
 @contextmanager
 def borrowed(cluster: Cluster) -> Iterator[Cluster]:
     """Lend a shared cluster to a `with` block. Afterwards, end all faults, and remove the block's topics and group members."""
-    topics, members = set(cluster.topics()), set(cluster.group_members())
+    topics_before = set(cluster.topics())
+    members_before = set(cluster.group_members())
     try:
         yield cluster
     finally:
         cluster.heal()
-        for member in set(cluster.group_members()) - members:
+        for member in set(cluster.group_members()) - members_before:
             cluster.expel(member)  # otherwise the next test with this group would wait until the member's session ends
-        for topic in set(cluster.topics()) - topics:
+        for topic in set(cluster.topics()) - topics_before:
             cluster.delete_topic(topic)
 
 

@@ -33,7 +33,9 @@ class Guard(ABC):
     refusals: tuple[type[Exception], ...] = (HttpError,)  # the errors of `_serve` that get a response
 
     def __init__(self, app: ASGIApp, host_names: Iterable[str], response_to: ErrorHandler) -> None:
-        self._app, self._host_names, self._response_to = app, tuple(host_names), response_to
+        self._app = app
+        self._host_names = tuple(host_names)
+        self._response_to = response_to
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         request = Request(scope, receive)
@@ -74,7 +76,7 @@ def foreign_name(headers: Headers, host_names: Iterable[str]) -> str | None:
     name = ""
     try:
         name = (urlsplit(f"//{headers.get('host', '')}").hostname or "").rstrip(".")
-        if name != "localhost" and name not in (one.lower().rstrip(".") for one in host_names):
+        if name != "localhost" and name not in (host_name.lower().rstrip(".") for host_name in host_names):
             ipaddress.ip_address(name)
     except ValueError:
         return name
@@ -86,7 +88,8 @@ def is_from_other_site(headers: Headers) -> bool:
 
     Clients that are not browsers send neither header, so the result for them is False.
     """
-    site, origin = headers.get("sec-fetch-site"), headers.get("origin")
+    site = headers.get("sec-fetch-site")
+    origin = headers.get("origin")
     if site is not None:
         return site not in ("same-origin", "none")
     return origin is not None and origin.partition("://")[2].lower() != headers["host"].lower()

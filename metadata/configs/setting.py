@@ -79,9 +79,9 @@ class Setting:
             case SettingType.INT | SettingType.SHORT | SettingType.LONG:
                 return self._parse_number(text)
             case SettingType.DOUBLE:
-                return self._parse_fraction(text)
+                return self._parse_double(text)
             case SettingType.BOOLEAN:
-                return self._parse_truth(text)
+                return self._parse_boolean(text)
             case _:
                 return self._parse_choice(text)
 
@@ -130,13 +130,13 @@ class Setting:
             raise self._refusal(text)
         return int(digits)
 
-    def _parse_truth(self, text: str) -> bool:
+    def _parse_boolean(self, text: str) -> bool:
         word = text.strip().lower()
         if word not in ("true", "false"):
             raise self._refusal(text)
         return word == "true"
 
-    def _parse_fraction(self, text: str) -> float:
+    def _parse_double(self, text: str) -> float:
         digits = text.strip()  # float() does not skip every character that strip() removes
         if len(digits) > 50 or not DECIMAL.fullmatch(digits) or not self.least <= float(digits) <= self.most:
             raise self._refusal(text)
@@ -157,9 +157,9 @@ class Setting:
             raise self._refusal(text)
         return ",".join(parts)
 
-    def _refusal(self, seen: str) -> ClusterError:
+    def _refusal(self, text: str) -> ClusterError:
         """Build the INVALID_CONFIG error that quotes a rejected value and names the allowed ones."""
-        return ClusterError(ErrorCode.invalid_config, f"{self.name} is {seen[:100]!r}; expected {self.allowed}")
+        return ClusterError(ErrorCode.invalid_config, f"{self.name} is {text[:100]!r}; expected {self.allowed}")
 
 
 def int_setting(
@@ -266,15 +266,15 @@ def layers(
 def describe_setting(setting: Setting, layers_given: Iterable[Synonym]) -> ConfigDescription:
     """Build a setting's DescribeConfigs entry from its layers, the first of which is the effective one."""
     given = tuple(layers_given)
-    first = given[0]
+    effective = given[0]
     return ConfigDescription(
         name=setting.name,
-        value=None if first.source is SettingSource.DEFAULT and setting.is_unset_on_brokers else first.value,
-        source=first.source,
-        is_default=first.source is SettingSource.DEFAULT,
+        value=None if effective.source is SettingSource.DEFAULT and setting.is_unset_on_brokers else effective.value,
+        source=effective.source,
+        is_default=effective.source is SettingSource.DEFAULT,
         read_only=setting.read_only,
         sensitive=False,
-        synonyms=tuple(one for one in given if one.source is not SettingSource.DEFAULT or setting.has_broker_default),
+        synonyms=tuple(layer for layer in given if layer.source is not SettingSource.DEFAULT or setting.has_broker_default),
         type=setting.type,
         documentation=setting.documentation,
     )

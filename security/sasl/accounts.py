@@ -69,7 +69,7 @@ class Accounts:
 
     def of_token(self, token_id: str, mechanism: ScramMechanism) -> Account:
         """Return the account of this delegation token, or a dummy account if there is no such valid token."""
-        return self.token_credential(token_id, mechanism) or self._nobody(token_id, mechanism)
+        return self.token_credential(token_id, mechanism) or self._dummy_account(token_id, mechanism)
 
     def with_password(self, name: str, password: str) -> Account | None:
         """Return the user's account if the password is correct, or else None.
@@ -82,13 +82,13 @@ class Accounts:
             if account.credential == self.verified.get(key):
                 return account
         # Compared with all of them in any case: the time must not reveal which credentials exist.
-        right = [account for mechanism, account in accounts if is_password_of(account.credential, mechanism, password)]
-        found = next((account for account in right if account.authenticated is not None), None)
-        if found is not None:
+        matching = [account for mechanism, account in accounts if is_password_of(account.credential, mechanism, password)]
+        verified_account = next((account for account in matching if account.authenticated is not None), None)
+        if verified_account is not None:
             if len(self.verified) >= VERIFIED_MAX:
                 self.verified.clear()
-            self.verified[key] = found.credential
-        return found
+            self.verified[key] = verified_account.credential
+        return verified_account
 
     def _for_password(self, name: str, mechanism: ScramMechanism) -> Account:
         """Return the account with which to compare a plain password for this mechanism, or a dummy account.
@@ -96,18 +96,20 @@ class Accounts:
         A credential of a mechanism that is not offered counts only if the user has none of an offered one: it may belong to an
         old password.
         """
-        if mechanism not in self.offered and any((name, one) in self.credentials for one in self.offered):
-            return self._nobody(name, mechanism)
+        if mechanism not in self.offered and any(
+            (name, offered_mechanism) in self.credentials for offered_mechanism in self.offered
+        ):
+            return self._dummy_account(name, mechanism)
         return self.of_user(name, mechanism)
 
-    def _nobody(self, name: str, mechanism: ScramMechanism) -> Account:
+    def _dummy_account(self, name: str, mechanism: ScramMechanism) -> Account:
         """Return a dummy account that no password matches, so that a client cannot see that the user does not exist.
 
         Its salt is always the same for a name and a mechanism, and as long as that of `example`.
         """
         salt = hashlib.shake_256(self.secret + f"{mechanism.sasl_name} {name}".encode()).digest(len(self.example.salt))
-        nothing = bytes(digest_bytes(mechanism))
-        return Account(ScramCredential(salt, nothing, nothing, self.example.iterations), None)
+        zero_key = bytes(digest_bytes(mechanism))
+        return Account(ScramCredential(salt, zero_key, zero_key, self.example.iterations), None)
 
 
 def example_of(credentials: Mapping[tuple[str, ScramMechanism], ScramCredential]) -> ScramCredential:
@@ -135,6 +137,6 @@ def credential_of(mechanism: ScramMechanism, salted_password: bytes, *, salt: by
 
 def is_password_of(credential: ScramCredential, mechanism: ScramMechanism, password: str) -> bool:
     """Return whether the password matches the credential. A wrong password takes as long as the correct one."""
-    found = salted(mechanism, password, salt=credential.salt, iterations=credential.iterations)
-    derived = credential_of(mechanism, found, salt=credential.salt, iterations=credential.iterations)
+    salted_password = salted(mechanism, password, salt=credential.salt, iterations=credential.iterations)
+    derived = credential_of(mechanism, salted_password, salt=credential.salt, iterations=credential.iterations)
     return hmac.compare_digest(derived.stored_key, credential.stored_key)

@@ -32,10 +32,10 @@ def public_keys(document: Any) -> KeySet:
     """Return the public signature keys of a JWKS document. Raise ValueError if it has none."""
     listed = document.get("keys") if isinstance(document, Mapping) else None
     keys = []
-    for one in listed if isinstance(listed, list) else ():
-        if isinstance(one, dict) and one.get("kty") in PUBLIC_KEY_TYPES and one.get("use", "sig") == "sig":
+    for jwk in listed if isinstance(listed, list) else ():
+        if isinstance(jwk, dict) and jwk.get("kty") in PUBLIC_KEY_TYPES and jwk.get("use", "sig") == "sig":
             try:
-                keys.append(JWKRegistry.import_key(one))
+                keys.append(JWKRegistry.import_key(jwk))
             except (JoseError, ValueError, TypeError, KeyError):
                 continue  # of a kind that we do not know; the others may be fine
     if not keys:
@@ -108,11 +108,11 @@ def _check_claims(claims: dict[str, Any], rules: TokenRules, now_s: int) -> None
         raise AuthenticationFailed(f"the token's claim {claim!r} is {claims.get(claim)!r:.200}; expected {wanted}") from error
 
 
-def _check_scopes(claim: object, wanted: Sequence[str]) -> None:
+def _check_scopes(claim: object, required: Sequence[str]) -> None:
     """Raise AuthenticationFailed if the claim, a list or a space-separated string, lacks a required scope."""
-    given = claim.split() if isinstance(claim, str) else claim if isinstance(claim, list) else []
-    for scope in wanted:
-        if scope not in given:
+    granted = claim.split() if isinstance(claim, str) else claim if isinstance(claim, list) else []
+    for scope in required:
+        if scope not in granted:
             raise AuthenticationFailed(f"the token lacks the scope {scope!r}")
 
 
@@ -127,12 +127,12 @@ class BearerExchange:
 
     def step(self, message: bytes) -> Step:
         header, *pairs = text_of(message).split("\x01")
-        found = HEADER.fullmatch(header)
+        header_match = HEADER.fullmatch(header)
         values = dict(pair.partition("=")[::2] for pair in pairs[:-2])
         scheme, _, token = values.get("auth", "").partition(" ")
-        if found is None or pairs[-2:] != ["", ""] or scheme.lower() != "bearer":
+        if header_match is None or pairs[-2:] != ["", ""] or scheme.lower() != "bearer":
             raise AuthenticationFailed("the message has no bearer token")
         authenticated = verified(token.strip(), self.keys, self.rules, now_ms=self.now_ms)
-        check_authorization_id(found[1] or "", authenticated.principal.name)
+        check_authorization_id(header_match[1] or "", authenticated.principal.name)
         self.user = authenticated.principal.name
         return Step(b"", authenticated)

@@ -49,33 +49,34 @@ class ScramExchange:
 
     def _begin(self, text: str) -> "_First":
         """Parse the client's first message, look up the account, and prepare the challenge."""
-        found = FIRST.fullmatch(text)
-        if found is None:
+        match = FIRST.fullmatch(text)
+        if match is None:
             raise AuthenticationFailed("the first message is not one of SCRAM without channel binding")
-        self.user = name = _unescaped(found["name"])
-        check_authorization_id(_unescaped(found["wanted"] or ""), name)
-        is_token = OF_TOKEN in (found["more"] or "").split(",")
+        self.user = name = _unescaped(match["name"])
+        check_authorization_id(_unescaped(match["wanted"] or ""), name)
+        is_token = OF_TOKEN in (match["more"] or "").split(",")
         account = (self.accounts.of_token if is_token else self.accounts.of_user)(name, self.mechanism)
-        nonce = found["nonce"] + self.nonce
+        nonce = match["nonce"] + self.nonce
         salt = base64.b64encode(account.credential.salt).decode()
-        return _First(found["header"], found["bare"], nonce, f"r={nonce},s={salt},i={account.credential.iterations}", account)
+        return _First(match["header"], match["bare"], nonce, f"r={nonce},s={salt},i={account.credential.iterations}", account)
 
     def _end(self, first: "_First", text: str) -> Step:
         """Verify the proof in the client's final message, and reply with the server's signature."""
-        found = FINAL.fullmatch(text)
+        match = FINAL.fullmatch(text)
         # librdkafka before 2.6.1 repeats its own nonce (its issue 4895): Kafka 3 accepts that, Kafka 4 does not.
         nonces = (first.nonce, first.nonce.removesuffix(self.nonce) + first.nonce)
-        if found is None or _decoded(found["header"]) != first.header.encode() or found["nonce"] not in nonces:
+        if match is None or _decoded(match["header"]) != first.header.encode() or match["nonce"] not in nonces:
             raise AuthenticationFailed("the last message does not continue the first one")
-        digest, credential = DIGESTS[self.mechanism], first.account.credential
-        exchanged = ",".join((first.bare, first.reply, found["bare"])).encode()
-        signature = hmac.digest(credential.stored_key, exchanged, digest)
-        client_key = _xor(_decoded(found["proof"]), signature)
-        is_right = hmac.compare_digest(hashlib.new(digest, client_key).digest(), credential.stored_key)
-        if not is_right or first.account.authenticated is None:
+        digest = DIGESTS[self.mechanism]
+        credential = first.account.credential
+        auth_message = ",".join((first.bare, first.reply, match["bare"])).encode()
+        client_signature = hmac.digest(credential.stored_key, auth_message, digest)
+        client_key = _xor(_decoded(match["proof"]), client_signature)
+        is_proof_valid = hmac.compare_digest(hashlib.new(digest, client_key).digest(), credential.stored_key)
+        if not is_proof_valid or first.account.authenticated is None:
             raise AuthenticationFailed("wrong user name or password")
-        proof = base64.b64encode(hmac.digest(credential.server_key, exchanged, digest))
-        return Step(b"v=" + proof, first.account.authenticated)
+        server_signature = base64.b64encode(hmac.digest(credential.server_key, auth_message, digest))
+        return Step(b"v=" + server_signature, first.account.authenticated)
 
 
 class _First(Value, frozen=True):

@@ -29,7 +29,9 @@ class SaslSession:
         return self._exchange.user[:NAME_SHOWN_MAX] if self._exchange is not None else ""
 
     def begin(self, mechanism: str, exchange: Exchange, *, is_bare: bool) -> None:
-        self.mechanism, self._exchange, self.is_bare = mechanism, exchange, is_bare
+        self.mechanism = mechanism
+        self._exchange = exchange
+        self.is_bare = is_bare
 
     def step(self, message: bytes) -> Step:
         """Pass the client's message to the current exchange, and return the reply.
@@ -57,6 +59,7 @@ class SaslSession:
         lifetime_ms = min(limits, default=0)
         if limits and lifetime_ms <= 0:
             raise AuthenticationFailed("the credential has expired")
-        self.authenticated, self._exchange = found, None
+        self.authenticated = found
+        self._exchange = None
         self.ends_at = now + lifetime_ms / 1000 if limits else float("inf")
         return lifetime_ms

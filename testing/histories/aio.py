@@ -16,11 +16,13 @@ class RecordingProducer(AIOKafkaProducer):  # type: ignore[misc]
 
     def __init__(self, journal: Journal, **options: Any) -> None:
         self._journal = journal
-        self._encode_key, self._encode_value = _taken(options, "key_serializer"), _taken(options, "value_serializer")
+        self._encode_key = _taken(options, "key_serializer")
+        self._encode_value = _taken(options, "value_serializer")
         super().__init__(**options)
 
     async def send(self, topic: str, value: Any = None, key: Any = None, *arguments: Any, **options: Any) -> asyncio.Future[Any]:
-        key, value = self._encode_key(key), self._encode_value(value)
+        key = self._encode_key(key)
+        value = self._encode_value(value)
         sent = self._journal.new_record(topic, key, value)
         delivery: asyncio.Future[Any] = await super().send(topic, value, key, *arguments, **options)
         self._journal.on_queued(sent)
@@ -50,7 +52,8 @@ class RecordingConsumer(AIOKafkaConsumer):  # type: ignore[misc]
 
     def __init__(self, journal: Journal, *topics: str, **options: Any) -> None:
         self._journal = journal
-        self._decode_key, self._decode_value = _taken(options, "key_deserializer"), _taken(options, "value_deserializer")
+        self._decode_key = _taken(options, "key_deserializer")
+        self._decode_value = _taken(options, "value_deserializer")
         super().__init__(*topics, **options)
         if topics:
             journal.on_subscribed(topics)

@@ -82,7 +82,7 @@ class RecordingConsumer(Consumer):
         return [self._recorded(message) for message in super().consume(*arguments, **options)]
 
     def _on_positioned(self, partitions: Iterable[TopicPartition]) -> None:
-        self._journal.on_positioned((one.topic, one.partition) for one in partitions)
+        self._journal.on_positioned((partition.topic, partition.partition) for partition in partitions)
 
     def _recorded(self, message: Any) -> Any:
         """Add the message to the journal unless it is None or an error, and return it unchanged."""

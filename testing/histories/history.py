@@ -74,9 +74,9 @@ class History:
         operations += self._read_again()
         verdict = check(operations)
         if not verdict.is_clean:
-            bands = [Band(one.name, one.begin - self._began, one.end - self._began) for one in faults]
+            bands = [Band(fault.name, fault.begin - self._began, fault.end - self._began) for fault in faults]
             files = [] if directory is None else _write(directory, operations, bands, verdict)
-            raise AssertionError("\n".join([*_described(verdict), *files]))
+            raise AssertionError("\n".join([*_failure_lines(verdict), *files]))
 
     def _read_again(self) -> Iterator[Operation]:
         """Heal the cluster, abort open transactions, and read the clients' topics in full. Return the reads as operations."""
@@ -84,7 +84,7 @@ class History:
         if any(journal.has_open_transaction for journal in self._journals):
             self._cluster.abort_transactions()  # an open transaction would hide all later records
         reader = self._new_journal()
-        reader.on_subscribed(topics := sorted({topic for one in self._journals for topic in one.topics}))
+        reader.on_subscribed(topics := sorted({topic for journal in self._journals for topic in journal.topics}))
         for topic in topics:
             for record in self._cluster.records(topic):
                 reader.on_received(topic, record.partition, record.offset, record.key, record.value)
@@ -100,19 +100,23 @@ class History:
         return Journal(next(self._processes), lambda: time.monotonic() - began, self.identify)
 
 
-def _described(verdict: Verdict) -> Iterator[str]:
+def _failure_lines(verdict: Verdict) -> Iterator[str]:
     """Yield the lines of the failure message: the totals, and then the first few anomalies of each kind."""
-    records = {word: {(one.key, one.values[:1]) for one in verdict.anomalies if one.kind in SUMS[word]} for word in SUMS}
-    yield "the history has anomalies: " + ", ".join(f"{word} {len(found)}" for word, found in records.items())
+    records = {
+        category: {(anomaly.key, anomaly.values[:1]) for anomaly in verdict.anomalies if anomaly.kind in SUMS[category]}
+        for category in SUMS
+    }
+    yield "the history has anomalies: " + ", ".join(f"{category} {len(affected)}" for category, affected in records.items())
     for kind, group in itertools.groupby(verdict.anomalies, key=lambda anomaly: anomaly.kind):
         anomalies = list(group)
         yield f"{kind}: {len(anomalies)} ({MEANINGS[kind]})"
-        yield from (f"  {one.key or 'several partitions'}: {one.message}" for one in anomalies[:SHOWN_MAX])
+        yield from (f"  {anomaly.key or 'several partitions'}: {anomaly.message}" for anomaly in anomalies[:SHOWN_MAX])
 
 
 def _write(directory: Path, operations: Sequence[Operation], bands: Sequence[Band], verdict: Verdict) -> list[str]:
     """Write the history and an HTML report to `directory`, and return a line about each for the failure message."""
-    history, report = directory / "history.jsonl", directory / "report.html"
+    history = directory / "history.jsonl"
+    report = directory / "report.html"
     directory.mkdir(parents=True, exist_ok=True)
     history.touch(0o600)  # it contains the values of records
     history.write_text("".join(f"{to_json(operation)}\n" for operation in operations), encoding="utf-8")

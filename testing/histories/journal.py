@@ -67,7 +67,9 @@ class Journal:
 
     def on_report(self, sent: Sent, partition: int | None, offset: int | None) -> None:
         """Store a record's delivery report. Without an offset the outcome is unknown: an earlier attempt may have succeeded."""
-        sent.completed, sent.partition, sent.offset = self._now(), _known(partition), _known(offset)
+        sent.completed = self._now()
+        sent.partition = _none_if_unknown(partition)
+        sent.offset = _none_if_unknown(offset)
 
     @property
     def has_open_transaction(self) -> bool:
@@ -79,13 +81,15 @@ class Journal:
     def on_commit_requested(self) -> None:
         """Set the outcome of the open transaction to unknown, because the commit may succeed without a response."""
         if self.has_open_transaction and (transaction := self._transactions[-1]).ending is None:
-            transaction.ending, transaction.outcome = self._now(), Outcome.UNKNOWN
+            transaction.ending = self._now()
+            transaction.outcome = Outcome.UNKNOWN
 
     def on_ended(self, *, is_committed: bool) -> None:
         """Close the open transaction. If it is aborted after a commit was requested, its outcome stays unknown."""
         if self.has_open_transaction:
             transaction = self._transactions[-1]
-            transaction.completed, transaction.outcome = self._now(), Outcome.OK if is_committed else transaction.outcome
+            transaction.completed = self._now()
+            transaction.outcome = Outcome.OK if is_committed else transaction.outcome
 
     # --- consumers
 
@@ -109,8 +113,16 @@ class Journal:
     def operations(self) -> Iterator[Operation]:
         """Yield the recorded calls as operations for the checker: reads, then transactions, then other sends."""
         yield from self._reads
-        for one in self._transactions:
-            yield Operation(self._process, "txn", one.invoked, one.completed, one.outcome, _steps(one.sent), ending=one.ending)
+        for transaction in self._transactions:
+            yield Operation(
+                self._process,
+                "txn",
+                transaction.invoked,
+                transaction.completed,
+                transaction.outcome,
+                _steps(transaction.sent),
+                ending=transaction.ending,
+            )
         for sent in self._sent:
             if sent.offset is None and sent.partition is not None:
                 yield Operation(self._process, "send", sent.invoked, sent.completed, Outcome.UNKNOWN, _steps([sent]))
@@ -144,9 +156,9 @@ def _overlapping(acknowledged: Iterable[Sent]) -> Iterator[tuple[list[Sent], flo
 
 def _steps(records: Iterable[Sent]) -> tuple[Send, ...]:
     """Convert sent records to the checker's `Send` steps, skipping those whose partition is unknown."""
-    return tuple(Send(f"{one.topic}-{one.partition}", one.name, one.offset) for one in records if one.partition is not None)
+    return tuple(Send(f"{sent.topic}-{sent.partition}", sent.name, sent.offset) for sent in records if sent.partition is not None)
 
 
-def _known(number: int | None) -> int | None:
+def _none_if_unknown(number: int | None) -> int | None:
     """Return a partition or offset, or None if it is missing or negative, which clients use for "unknown"."""
     return number if number is not None and number >= 0 else None
