@@ -127,6 +127,7 @@ class NodeProbe:
         return Metadata(frozenset(metadata.brokers), {name: _placements(topic) for name, topic in metadata.topics.items()})
 
     def controller(self) -> int:
+        """Return the id of the quorum's leader, as this node knows it."""
         return int(_checked(self._request(ApiKey.DESCRIBE_QUORUM, **QUORUM).topics[0].partitions[0]).leader_id)
 
     def coordinator(self, key: str, *, is_transactional_id: bool) -> int:
@@ -150,6 +151,7 @@ class NodeProbe:
         self.topics.request_creation(name, partitions, replicas, configs)
 
     def elect_first_replica(self, topic: str, partition: int) -> None:
+        """Make the partition's preferred replica its leader."""
         (error,) = self.moves.elect([TopicPartition(topic, partition)]).values()
         if error is not None and error.code is not ErrorCode.election_not_needed:
             raise error

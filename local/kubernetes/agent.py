@@ -34,6 +34,7 @@ class Agent:
         self._is_in_service = False
 
     def run(self, stopping: threading.Event) -> None:
+        """Refresh the node's certificate periodically until `stopping` is set, and then drain the node."""
         with self._shared.lock.open() as lock:
             try_lock(lock.fileno())
             while not stopping.is_set():

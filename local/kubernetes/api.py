@@ -70,6 +70,7 @@ class Kubernetes:
         return Kubernetes(self._release, self._send, granted["status"]["token"])
 
     def secret(self, name: str) -> dict[str, str] | None:
+        """Return the decoded values of a Secret, or None if it does not exist."""
         if (resource := self._request("GET", f"{self._core}/secrets/{name}")) is None:
             return None
         return {key: base64.b64decode(value).decode(errors="replace") for key, value in resource.get("data", {}).items()}
@@ -83,6 +84,7 @@ class Kubernetes:
         return [secret[key] for key in keys]
 
     def password(self, ending: str) -> str:
+        """Return the password in the release's Secret with this suffix."""
         [password] = self.values(self._release.secret(ending), "password")
         return password.rstrip("\r\n")
 
@@ -101,6 +103,7 @@ class Kubernetes:
         self._request("DELETE", f"{self._core}/secrets/{name}")
 
     def stateful_set(self) -> StatefulSet | None:
+        """Return the status of the nodes' StatefulSet, or None if it does not exist or is being deleted."""
         resource = self._request("GET", f"/apis/apps/v1/namespaces/{self._release.namespace}/statefulsets/{self._release.name}")
         if resource is None or "deletionTimestamp" in resource["metadata"]:
             return None
@@ -117,6 +120,7 @@ class Kubernetes:
         )
 
     def has_volumes(self) -> bool:
+        """Return whether the release has a volume claim that is not being deleted."""
         path = f"{self._core}/persistentvolumeclaims?labelSelector=quorumlog/cluster%3D{self._release.name}"
         return any("deletionTimestamp" not in claim["metadata"] for claim in self._request("GET", path)["items"])
 

@@ -30,17 +30,23 @@ T = TypeVar("T")
 
 @dataclass(frozen=True, slots=True)
 class Fail:
+    """The effect of an injection that responds with an error. With `takes_effect`, the request is still carried out."""
+
     code: ErrorCode
     takes_effect: bool
 
 
 @dataclass(frozen=True, slots=True)
 class Delay:
+    """The effect of an injection that carries out the request, and delays the response."""
+
     seconds: float
 
 
 @dataclass(frozen=True, slots=True)
 class Drop:
+    """The effect of an injection that closes the connection after `after_bytes` of the response."""
+
     after_bytes: int
 
 
@@ -79,6 +85,7 @@ class Injection:
             raise LocalClusterError(f"{self.count} of {self.times or 1} {_title(self.api)} requests came within {timeout_s:g} s")
 
     def on_request(self) -> None:
+        """Count an affected request, and wake the callers of `wait` when enough have arrived."""
         self.count += 1
         if self.count >= (self.times or 1):
             self._is_met.set()

@@ -116,7 +116,10 @@ class Machines:
                 await sleep(CHECK_S)
 
     async def advance(self, seconds: float) -> None:
-        """Advance the time of all nodes. Most of it passes in one jump; in the last seconds the nodes run, and act on timeouts."""
+        """Advance the time of all nodes.
+
+        Most of it passes in one jump. In the last seconds the nodes run, so that they act on their timeouts.
+        """
         for machine in self.all.values():
             machine.clock.ahead_s += seconds
         self._loop.jump(max(0.0, seconds - RECOVERY_S))
@@ -128,6 +131,7 @@ class Machines:
             await sleep(CHECK_S)
 
     async def expire_locks(self, group: str) -> int:
+        """Expire the record locks of a share group on all nodes, and return the number of their records."""
         counts: list[int] = []
         for machine in self.all.values():
             machine.notify(lambda node: counts.append(node.services.shares.expire_locks(group)))
@@ -161,6 +165,7 @@ class Machines:
         ]
 
     async def close(self) -> None:
+        """Kill all nodes, release their ports, and wait for the loop's remaining tasks."""
         for machine in self.all.values():
             if machine.state != "stopped":
                 machine.kill()

@@ -144,6 +144,7 @@ class MemoryObjects:
         pass
 
     def _as_it_arrives(self, content: bytes) -> bytes:
+        """Return the uploaded bytes, with one bit flipped if that fault occurs."""
         if not (content and self._happens(self.faults.flipped_bits)):
             return content
         index, bit = divmod(self._rng.randrange(8 * len(content)), 8)
@@ -179,6 +180,7 @@ class MemoryObjects:
         return StoreUnavailable(f"cannot {action} {self.url}/{key}: {cause}")
 
     async def _request(self, action: str, key: str) -> None:
+        """Count a request, and simulate its delay, timeout or failure."""
         self.requests[action] += 1
         faults = self.faults
         delay_s = faults.delay_s + (self._rng.uniform(0, faults.jitter_s) if faults.jitter_s else 0)
@@ -190,6 +192,7 @@ class MemoryObjects:
             raise self._error(action, key, "the store is unavailable")
 
     async def _change(self, action: str, key: str, apply: Callable[[], None]) -> None:
+        """Simulate a write request: call `apply` now, later or never, depending on the faults."""
         await self._request(action, key)
         if self.faults.read_only:
             raise ObjectStoreError(f"cannot {action} {self.url}/{key}: access is denied")

@@ -104,6 +104,7 @@ class MemoryPeers:
             server._process.run(server._tasks.spawn, _serve(server._services[service], stream), service)
 
     async def _keep_alive(self) -> None:
+        """Periodically abort the streams whose peer was silent in two checks in a row."""
         silent: set[_Stream] = set()
         while True:
             await sleep(KEEPALIVE_S)

@@ -44,6 +44,7 @@ class Port:
             self._reservation.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEPORT, True)  # only now: the port must have been free
 
     def open(self, make_connection: Callable[[], "Connection"]) -> None:
+        """Listen on the port, and create a `Connection` for each client."""
         if not CAN_RESERVE:
             self._reservation.close()
         self._listener = listener = socket.create_server(self._place, backlog=BACKLOG, reuse_port=CAN_RESERVE)
@@ -61,6 +62,7 @@ class Port:
             connection.abort()
 
     def release(self) -> None:
+        """Give up the reservation of the port."""
         self._reservation.close()
 
     def _accept(self, listener: socket.socket, make_connection: Callable[[], "Connection"]) -> None:

@@ -28,6 +28,7 @@ class Medium:
         return Volume(VOLUME_BYTES, 0 if self.is_full else VOLUME_BYTES)
 
     def repair(self) -> None:
+        """End the injected faults of the disk."""
         self.fails_next_sync = False
         self.is_full = False
         self.sync_s = 0.0
