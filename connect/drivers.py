@@ -6,5 +6,5 @@ DRIVERS = {"postgresql": "postgresql+psycopg", "mysql": "mysql+pymysql", "mariad
 
 
 def with_driver(url: URL) -> URL:
-    """The same URL, with such a driver if it names none."""
+    """Return the URL with quorumlog's default driver for its database, unless the URL already names a driver."""
     return url.set(drivername=DRIVERS.get(url.drivername, url.drivername))

@@ -2,18 +2,18 @@
 
 
 class PassingError(Exception):
-    """It may pass by itself."""
+    """A transient error, after which the program retries."""
 
 
 class DatabaseError(PassingError):
-    """The database cannot be used now."""
+    """A transient failure of the database."""
 
 
 class ClusterError(PassingError):
-    """The cluster cannot be used now."""
+    """A transient failure of the cluster."""
 
 
 def first_line(error: BaseException) -> str:
-    """The start of a driver's message, or the name of the error if it has none."""
+    """Return the first line of an error's message, or the name of its class if the message is empty."""
     lines = str(error).strip().splitlines()
     return lines[0] if lines else type(error).__name__

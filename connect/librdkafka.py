@@ -1,4 +1,4 @@
-"""What programs of connect/ need of librdkafka's log lines."""
+"""A logger that discards librdkafka's log lines."""
 
 import logging
 

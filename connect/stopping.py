@@ -4,7 +4,7 @@ from typing import Protocol
 
 
 class Stop(Protocol):
-    """A `threading.Event`, for instance."""
+    """A stop signal that a long-running program can check or wait for, such as a `threading.Event`."""
 
     def is_set(self) -> bool: ...
     def wait(self, seconds: float, /) -> object: ...

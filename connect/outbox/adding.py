@@ -33,7 +33,7 @@ def add(
     event_id: str | None = None,
     table: str = DEFAULT_TABLE,
 ) -> str:
-    """Store an event. Returns its event id. The caller commits.
+    """Store an event in the outbox table, within the caller's transaction. Returns its event id. The caller commits.
 
     target      a SQLAlchemy session or connection, or a DB-API connection (psycopg, sqlite3, PyMySQL, Django's `connection`)
     key         becomes text. The events of one key are published in order.
@@ -66,7 +66,10 @@ async def add_async(
     event_id: str | None = None,
     table: str = DEFAULT_TABLE,
 ) -> str:
-    """The same as `add` for asyncio: SQLAlchemy's AsyncSession and AsyncConnection, and connections of psycopg and asyncpg."""
+    """Store an event in the outbox table, as `add` does, with asyncio.
+
+    Accepts SQLAlchemy's AsyncSession and AsyncConnection, and connections of psycopg and asyncpg.
+    """
     row = row_of(topic, key, event, headers or {}, event_type, event_id)
     if not hasattr(target, "execute"):
         raise TypeError(f"{type(target).__name__} is neither a session nor a connection")
@@ -84,7 +87,7 @@ async def add_async(
 def row_of(
     topic: str, key: object, event: object, headers: Mapping[str, str], event_type: str, event_id: str | None
 ) -> dict[str, object]:
-    """The columns of an event. Raises ValueError and TypeError."""
+    """Validate an event, and return its outbox row by column name. Raises ValueError and TypeError."""
     if key is None:
         raise ValueError("an event needs a key: it selects the partition, which recognises the event if it is sent again")
     if isinstance(key, bytes | bytearray | memoryview):
@@ -108,7 +111,7 @@ def row_of(
 
 
 def check_headers(headers: Iterable[tuple[object, str]]) -> None:
-    """Raises ValueError if a record cannot have them."""
+    """Raise ValueError if a header's name has a null character, or a name or value is not valid Unicode."""
     for name, value in headers:
         if "\0" in str(name):
             raise ValueError(f"the name of header {name!r} contains a null character")
@@ -116,12 +119,13 @@ def check_headers(headers: Iterable[tuple[object, str]]) -> None:
 
 
 def check_text(name: str, text: str) -> None:
-    """Raises ValueError if it has no encoding in UTF-8."""
+    """Raise ValueError if the text cannot be encoded as UTF-8."""
     if not text.isascii() and (found := SURROGATE.search(text)):
         raise ValueError(f"{name} is not valid Unicode: it contains {found[0]!r}")
 
 
 def payload_of(event: object) -> bytes | None:
+    """Serialize an event: bytes and None stay as they are, text becomes UTF-8, and anything else JSON."""
     match event:
         case None | bytes():
             return event
@@ -138,14 +142,14 @@ def insert_statement(table: str, values: list[str]) -> str:
 
 
 def _execute(target: Any, table: str, row: Mapping[str, object]) -> Any:
-    """With SQLAlchemy. The result is awaitable if the target is asynchronous."""
+    """Insert the row through SQLAlchemy. The result is awaitable if the target is asynchronous."""
     from sqlalchemy import text
 
     return target.execute(text(insert_statement(table, [f":{name}" for name in INSERTED])), row)
 
 
 def _positional(target: Any, table: str, row: Mapping[str, object]) -> tuple[str, tuple[object, ...]]:
-    """A statement and its values, as the module of a DB-API connection expects them."""
+    """Return the INSERT statement and its values in the parameter style of the connection's DB-API driver."""
     modules = [sys.modules.get(_root_of(one)) for one in type(target).__mro__]
     styles = [getattr(module, "paramstyle", None) for module in modules]
     placeholder = "?" if "qmark" in styles else "%s"
@@ -153,4 +157,5 @@ def _positional(target: Any, table: str, row: Mapping[str, object]) -> tuple[str
 
 
 def _root_of(kind: type) -> str:
+    """Return the name of the top-level package that defines a class."""
     return kind.__module__.partition(".")[0]

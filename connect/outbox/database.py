@@ -49,10 +49,13 @@ class DatabaseError(OutboxError):
 
 
 class Database:
-    """The outbox in one database. Every method raises DatabaseError."""
+    """The relay's access to the outbox tables of one database. Every method raises DatabaseError."""
 
     def __init__(self, url: str, table: str, name: str) -> None:
-        """`name` distinguishes this relay from all others, also from earlier ones on this machine."""
+        """Create the engine, without connecting yet.
+
+        `name` distinguishes this relay from all others, also from earlier ones on this machine.
+        """
         self.url = url_of(url)
         self.kind = KIND_OF.get(self.url.get_backend_name(), self.url.get_backend_name())
         self._name = name
@@ -65,6 +68,7 @@ class Database:
             raise DatabaseError(str(error)) from error
 
     def _limits(self) -> dict[str, object]:
+        """Return the driver's connection arguments, mainly timeouts."""
         match self.kind:
             case "postgresql" if self.url.get_driver_name() == "psycopg":
                 # A pooler such as PgBouncer may give each transaction another connection, which lacks prepared statements.
@@ -87,6 +91,7 @@ class Database:
             raise DatabaseError(self._sentence(error)) from error
 
     def _sentence(self, error: SQLAlchemyError) -> str:
+        """Describe a database error in one line, with the URL but without its password."""
         line = first_line(getattr(error, "orig", None) or error)
         where = self.url.set(drivername=self.url.get_backend_name(), query={}).render_as_string(hide_password=True)
         if "no such table" in line or "does not exist" in line or "doesn't exist" in line:
@@ -97,13 +102,13 @@ class Database:
         self._engine.dispose()
 
     def create_tables(self) -> None:
-        """Does nothing if they exist."""
+        """Create the outbox table and the relay table, unless they exist."""
         with self._transaction() as connection:
             for statement in create_statements(self.kind, self.table):
                 connection.exec_driver_sql(statement)
 
     def create_publication(self) -> str:
-        """For logical replication of the inserts. Returns its name. Does nothing if it exists."""
+        """Create the PostgreSQL publication of the outbox's inserts unless it exists, and return its name."""
         if self.kind != "postgresql":
             raise DatabaseError(f"logical replication needs PostgreSQL, and this database is {self.kind}")
         name = f"{self.table.lower().replace('.', '_')}_inserts"[-NAME_MAX:]
@@ -120,16 +125,17 @@ class Database:
         return name
 
     def running_transactions(self) -> frozenset[int]:
-        """Of PostgreSQL: the ids of those that have written something."""
+        """Return the ids of PostgreSQL's running transactions that have written something."""
         with self._transaction() as connection:
             return frozenset(map(int, connection.exec_driver_sql(RUNNING).scalars()))
 
     def numbers(self, rows_max: int) -> Sequence[int]:
-        """Of the first rows."""
+        """Return the sequence numbers of the first `rows_max` rows, in order."""
         with self._transaction() as connection:
             return connection.exec_driver_sql(f"SELECT seq FROM {self.table} ORDER BY seq LIMIT {rows_max}").scalars().all()
 
     def take_turn(self, step: TakeTurn) -> Turn:
+        """Try to renew or acquire the lease of the active relay, and return the outcome with the latest heartbeat."""
         values = {
             "name": self._name,
             "now_ms": _now_ms(),
@@ -154,10 +160,14 @@ class Database:
         return Turn(changed == 1, Beat(found.owner, found.beat), writers)
 
     def _writers(self, connection: Connection) -> frozenset[str]:
-        """An INSERT takes this lock before it takes a number, and keeps it until its transaction has ended."""
+        """Return the transactions that hold a write lock on the outbox table.
+
+        An INSERT takes this lock before it takes a row number, and keeps it until its transaction has ended.
+        """
         return frozenset(connection.execute(text(WRITERS), {"table": self.table}).scalars())
 
     def _insert_turn(self) -> None:
+        """Insert the only row of the relay table, without an owner, unless it exists."""
         statement = f"INSERT INTO {self.table}_relay (id, owner, beat, beat_ms, published, problem) VALUES (1, '', 0, 0, 0, '')"
         try:
             with self._transaction() as connection:
@@ -167,7 +177,7 @@ class Database:
                 raise
 
     def release_turn(self, published: int, problem: str) -> None:
-        """Another relay need not wait until the beat of this one is old."""
+        """Give up the lease, so that another relay can take over without waiting for it to expire."""
         statement = (
             f"UPDATE {self.table}_relay SET owner = '', beat = beat + 1, published = :published, problem = :problem "
             "WHERE owner = :name"
@@ -176,7 +186,10 @@ class Database:
             connection.execute(text(statement), {"name": self._name, "published": published, "problem": problem})
 
     def read(self, step: Read) -> tuple[Row, ...]:
-        """The first rows, up to `rows_max` and BYTES_MAX. What they say cannot be undone by a crash of the database."""
+        """Return the first rows that match `step`, up to its `rows_max` and BYTES_MAX.
+
+        A crash of the database cannot undo them.
+        """
         condition, values = _condition(step, self.kind)
         statement = text(f"SELECT {', '.join(COLUMNS)} FROM {self.table} WHERE {condition} ORDER BY seq LIMIT {step.rows_max}")
         rows: list[Row] = []
@@ -194,7 +207,7 @@ class Database:
         return tuple(rows)
 
     def remove(self, seqs: Sequence[int]) -> None:
-        """Exactly these rows. A row with a lower number may be committed later."""
+        """Delete exactly these rows. Deleting a range would be wrong: a row with a lower number may be committed later."""
         statement = text(f"DELETE FROM {self.table} WHERE seq IN :seqs").bindparams(bindparam("seqs", expanding=True))
         if self.kind == "postgresql":
             statement = text(f"DELETE FROM {self.table} WHERE seq = ANY(CAST(:seqs AS bigint[]))")
@@ -207,7 +220,10 @@ class Database:
             return connection.execute(text(f"SELECT 1 FROM {self.table} LIMIT 1")).first() is None
 
     def status(self) -> dict[str, Any]:
-        """What waits, and the relay that works. Ages are in seconds, and assume that the clocks of the machines agree."""
+        """Return the size and age of the backlog, and the state of the active relay.
+
+        Ages are in seconds, and assume that the clocks of the machines agree.
+        """
         with self._transaction() as connection:
             waiting, oldest_ms = connection.execute(text(f"SELECT count(*), min(created_ms) FROM {self.table}")).one()
             relay = connection.execute(text(f"SELECT * FROM {self.table}_relay WHERE id = 1")).mappings().first()
@@ -223,7 +239,7 @@ class Database:
 
 
 def url_of(text_of_url: str) -> URL:
-    """Raises DatabaseError."""
+    """Parse a database URL, and add the default driver. Raises DatabaseError if it is invalid or the database is unsupported."""
     try:
         url = with_driver(make_url(text_of_url))
         url.get_dialect()
@@ -241,7 +257,10 @@ def url_of(text_of_url: str) -> URL:
 
 @contextlib.contextmanager
 def _undecoded(connection: Connection) -> Iterator[None]:
-    """SQLite and MySQL can store texts that are not UTF-8. Their drivers would fail the whole query because of one."""
+    """Make the driver tolerate invalid text while the context lasts.
+
+    SQLite and MySQL can store texts that are not UTF-8. Their drivers would fail the whole query because of one.
+    """
     driver = connection.connection.dbapi_connection
     name, value = ("text_factory", _text) if connection.dialect.name == "sqlite" else ("use_unicode", False)
     if (before := getattr(driver, name, None)) is None:
@@ -259,6 +278,7 @@ def _text(value: object) -> str:
 
 
 def _condition(step: Read, kind: str) -> tuple[str, dict[str, str | bytes]]:
+    """Return the WHERE condition of a read, and its bound parameters."""
     conditions = [f"seq > {step.after}"]
     values: dict[str, str | bytes] = {}
 
@@ -283,7 +303,10 @@ def _condition(step: Read, kind: str) -> tuple[str, dict[str, str | bytes]]:
 
 
 def _row_of(columns: Any) -> Row:
-    """Other programs than `outbox.add` can write to the table, so a row may have anything that its columns allow."""
+    """Convert a table row to a `Row`, and set `flaw` if it cannot be published.
+
+    Programs other than `outbox.add` can write to the table, so a row may have anything that its columns allow.
+    """
     seq, event_id, topic, key, event_type, payload, headers, created_ms = columns
     event_id, topic, key = _text(event_id), _text(topic), _text(key)
     try:
@@ -305,6 +328,7 @@ def _row_of(columns: Any) -> Row:
 
 
 def _headers_of(column: object) -> list[tuple[str, str]]:
+    """Parse the JSON of the headers column into pairs, without any header `event-id`."""
     found = json.loads(_text(column))
     if not isinstance(found, dict):
         raise ValueError("the headers are not a JSON object")

@@ -26,10 +26,13 @@ VISIBLE_S = 0.005  # between reads of rows that are in the log, but cannot be se
 
 
 class Following(Polling):
-    """Polls while it has no stream. `problem` says why the last one has failed."""
+    """A source of outbox rows that learns of inserts through logical replication.
+
+    It polls while it has no stream. `problem` says why the last stream failed.
+    """
 
     def __init__(self, database: Database) -> None:
-        """Creates the publication. Raises DatabaseError, also if the database has no logical replication."""
+        """Create the publication if it is missing. Raises DatabaseError, also if the database has no logical replication."""
         super().__init__(database)
         self._publication = database.create_publication()
         self._inserts: _Inserts | None = None
@@ -67,6 +70,7 @@ class Following(Polling):
         self._inserts, self.problem = None, ""
 
     def _current_tail(self) -> Tail | None:
+        """Bring the list of waiting rows up to date and return it, or None if the relay must poll."""
         self._receive(0.0)
         if self._inserts is None:
             return None
@@ -81,6 +85,7 @@ class Following(Polling):
         return tail
 
     def _receive(self, timeout_s: float) -> None:
+        """Open the stream if that is due, and process its messages. Falls back to polling if the stream fails."""
         try:
             if self._inserts is None and time.monotonic() >= self._open_at:
                 self._inserts, self.problem = _Inserts(self.database, self._publication), ""
@@ -96,7 +101,7 @@ class Following(Polling):
 
 
 class _Inserts:
-    """One stream with its slot, and the tail that it fills."""
+    """A replication stream on a temporary slot, which records the inserted rows in a `Tail`."""
 
     def __init__(self, database: Database, publication: str) -> None:
         slot = f"quorumlog_outbox_{uuid.uuid4().hex}"
@@ -115,7 +120,10 @@ class _Inserts:
         self._stream.close()
 
     def receive(self, timeout_s: float) -> None:
-        """What has arrived. Waits only for the first message."""
+        """Process the messages that have arrived, and periodically confirm them to the server.
+
+        Waits only for the first message.
+        """
         while not self.tail.is_full and (message := self._stream.read(timeout_s)):
             timeout_s = 0.0
             match pgoutput.parse(message[1]):

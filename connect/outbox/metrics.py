@@ -8,7 +8,7 @@ from quorumlog.connect.outbox.running import Progress
 
 
 def serve(host: str, port: int) -> Callable[[Progress], None]:
-    """Serves the metrics until the process ends. Returns what updates them. Raises OSError."""
+    """Serve the relay's metrics over HTTP until the process ends, and return the function that updates them. Raises OSError."""
     registry = CollectorRegistry()
     names = {
         "active": "1 if this relay publishes; 0 if another one does.",

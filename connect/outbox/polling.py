@@ -8,7 +8,7 @@ from quorumlog.connect.stopping import Stop
 
 
 class Polling:
-    """Methods raise the DatabaseError of `database.py`."""
+    """A source of outbox rows that queries the table repeatedly. Methods raise the DatabaseError of `database.py`."""
 
     problem = ""
 
@@ -22,8 +22,8 @@ class Polling:
         self.database.remove(seqs)
 
     def wait_for_rows(self, seconds: float, stop: Stop) -> None:
-        """For this time at most."""
+        """Wait until new rows may exist, for at most `seconds`."""
         stop.wait(seconds)
 
     def close(self) -> None:
-        """Until the next read."""
+        """Release what the source needs for reading; the next read acquires it again. Polling needs nothing."""

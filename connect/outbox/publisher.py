@@ -16,7 +16,7 @@ from quorumlog.connect.outbox.relay import Published, Row
 WINDOW_SETTING, SIZE_SETTING = "quorumlog.dedup.window.ms", "max.message.bytes"
 TIMEOUT_S = 60.0  # for the acknowledgment of all rows that are sent together
 REQUEST_TIMEOUT_S = 10.0
-STOPPING_S = 5.0  # for what is on its way when the relay is stopped, or when a record was refused
+STOPPING_S = 5.0  # for records in flight when the relay is stopped, or when a record was refused
 POLL_S = 0.1
 BATCH_BYTES_MAX = 1_000_000
 
@@ -49,10 +49,13 @@ CONSEQUENCES = {  # errors of records that are not sent because of another one
 
 
 class Publisher:
-    """Sends rows, and finds out whether a topic is fit for them. After a failure it begins with new connections."""
+    """The relay's producer, which checks each topic's settings and sends outbox rows in order. It reconnects after a failure."""
 
     def __init__(self, settings: Mapping[str, Any], *, allow_duplicates: bool, is_stopping: Callable[[], bool]) -> None:
-        """`settings` are librdkafka's: where the cluster is, and how to authenticate there."""
+        """Create a publisher, without connecting yet.
+
+        `settings` are librdkafka's: where the cluster is, and how to authenticate there.
+        """
         self._settings = dict(settings)
         self._allow_duplicates = allow_duplicates
         self._is_stopping = is_stopping
@@ -61,7 +64,10 @@ class Publisher:
         self._batch_bytes = BATCH_BYTES_MAX
 
     def publish(self, rows: Sequence[Row]) -> Published:
-        """Returns when each row is acknowledged, or one of them is not accepted in time."""
+        """Send the rows, and wait until all are acknowledged, one fails, or the time is up.
+
+        A malformed row counts as refused, and no later row is sent.
+        """
         place = next((place for place, row in enumerate(rows) if row.flaw), None)
         if place is None:
             return self._publish(rows)
@@ -100,7 +106,10 @@ class Publisher:
         return self._producers[is_gapless]
 
     def _examine(self, topic: str) -> str | None:
-        """Why its events cannot be published, or could be published twice. Raises KafkaException."""
+        """Check a topic's settings, and return why events cannot be published to it exactly once, or None.
+
+        Raises KafkaException.
+        """
         resource = ConfigResource(ConfigResource.Type.TOPIC, topic)
         client = AdminClient(self._settings, logger=SILENT)
         try:
@@ -121,14 +130,14 @@ class Publisher:
         return None
 
     def _limit_batches(self, size: int) -> None:
-        """A batch that is larger than its topic allows would be refused, though its records are small."""
+        """Lower the producers' batch size to `size`. A topic would refuse a larger batch, even one of small records."""
         if size < self._batch_bytes:
             self._batch_bytes = size
             self._producers.clear()
 
 
 class _Sending:
-    """Rows on their way, and what became of them."""
+    """One attempt to send rows, with the acknowledgments and the error that it has received."""
 
     def __init__(self, producer: Producer) -> None:
         self._producer = producer
@@ -161,7 +170,7 @@ class _Sending:
             self.waiting += 1
 
     def wait(self, is_stopping: Callable[[], bool]) -> None:
-        """Until nothing is on its way, or the time is over."""
+        """Wait until every sent row has a delivery report, or the time is up."""
         deadline = time.monotonic() + TIMEOUT_S
         while self.waiting and time.monotonic() < deadline:
             if self.error is None:
@@ -173,7 +182,7 @@ class _Sending:
                 deadline = min(deadline, time.monotonic() + STOPPING_S)
 
     def _flush(self) -> None:
-        """As `poll`, but batches do not wait until they are full."""
+        """Send the queued records without waiting for full batches, and process delivery reports."""
         try:
             self._producer.flush(POLL_S)
         except KafkaException as error:
@@ -189,16 +198,19 @@ class _Sending:
         self._on_error(error)
 
     def _on_error(self, error: KafkaError) -> None:
-        """Keeps the first cause."""
+        """Keep the first error, but prefer a root cause to an error that only follows from another one."""
         if self.error is None or (self.error.code() in CONSEQUENCES and error.code() not in CONSEQUENCES):
             self.error = error
 
 
 def is_passing(error: KafkaError) -> bool:
-    """Whether the same request may succeed soon. Negative codes are those of the client: no node has responded."""
+    """Return whether the error is transient, so that a retry may succeed.
+
+    Negative codes are those of the client: no node has responded.
+    """
     return error.code() not in TOPIC_REFUSALS and (error.code() < 0 or error.retriable())
 
 
 def _number(found: Mapping[str, Any], name: str) -> int:
-    """A setting of a topic; 0 if the cluster does not know it."""
+    """Return a topic setting as an integer, or 0 if the cluster does not report it."""
     return int(found[name].value or 0) if name in found else 0

@@ -16,7 +16,8 @@ Why every committed row is published once and in order, whatever crashes:
   nothing after a row that was not accepted. Therefore the first copy of the first row is in the log before the first copy of the
   second, also if several relays send both.
 
-The turn only prevents that two relays do the same work. Nothing above depends on it, so it needs no clocks that agree.
+The turn is a lease, which the active relay renews with a heartbeat (`Beat`). It only keeps two relays from doing the same work.
+Nothing above depends on it, so it needs no synchronized clocks.
 """
 
 from dataclasses import dataclass, field
@@ -50,7 +51,10 @@ class Row:
 
 @dataclass(frozen=True, slots=True)
 class Held:
-    """Events that wait because the cluster refuses the first of them. Without a key: all events of the topic."""
+    """A key or a topic whose events are held back because the cluster refuses the first of them.
+
+    Without a key: all events of the topic.
+    """
 
     topic: str
     key: str | None = None
@@ -61,7 +65,7 @@ class Held:
 
 @dataclass(frozen=True, slots=True)
 class Beat:
-    """Which relay works, and how often it has said so."""
+    """The heartbeat in the relay table: the name of the active relay, and a counter that each write increases."""
 
     owner: str  # empty: none
     count: int
@@ -72,7 +76,10 @@ class Beat:
 
 @dataclass(frozen=True, slots=True)
 class TakeTurn:
-    """Write a beat if the turn is ours, or if `seen` is still the last beat. The result is a `Turn`."""
+    """The step that renews or acquires the lease of the active relay.
+
+    It writes a heartbeat if this relay has the lease, or if `seen` is still the last heartbeat. The result is a `Turn`.
+    """
 
     seen: Beat | None
     published: int
@@ -81,7 +88,7 @@ class TakeTurn:
 
 @dataclass(frozen=True, slots=True)
 class Read:
-    """Read the first committed rows whose numbers are higher than `after`. The result is `Rows`."""
+    """The step that reads the first committed rows with numbers above `after`. The result is `Rows`."""
 
     rows_max: int
     without: tuple[Held, ...] = ()
@@ -92,21 +99,24 @@ class Read:
 
 @dataclass(frozen=True, slots=True)
 class Publish:
-    """Send these rows in order, and nothing of a partition after a row that is not accepted. The result is `Published`."""
+    """The step that sends rows in order, and nothing of a partition after a row that is not accepted.
+
+    The result is `Published`.
+    """
 
     rows: tuple[Row, ...]
 
 
 @dataclass(frozen=True, slots=True)
 class Remove:
-    """Remove exactly these rows. The result is `Removed`."""
+    """The step that deletes exactly these rows from the table. The result is `Removed`."""
 
     seqs: tuple[int, ...]
 
 
 @dataclass(frozen=True, slots=True)
 class Wait:
-    """The result is `Waited`."""
+    """The step that pauses the relay. The result is `Waited`."""
 
     seconds: float
     is_for_rows: bool = False  # a new row may end it early
@@ -120,7 +130,7 @@ Step = TakeTurn | Read | Publish | Remove | Wait
 
 @dataclass(frozen=True, slots=True)
 class Turn:
-    """The last beat, after the attempt to write ours."""
+    """The result of `TakeTurn`: whether this relay is the active one, and the latest heartbeat."""
 
     is_ours: bool
     beat: Beat
@@ -129,17 +139,22 @@ class Turn:
 
 @dataclass(frozen=True, slots=True)
 class Rows:
+    """The result of `Read`: the rows in the order of their numbers."""
+
     rows: tuple[Row, ...]
     are_first: bool = True  # False if the log has selected them: the table can have others with lower numbers
 
 
 @dataclass(frozen=True, slots=True)
 class Published:
-    """What is acknowledged. Without a refusal, a `problem` may pass by itself."""
+    """The result of `Publish`: the numbers of the acknowledged rows, and any problem.
+
+    Without a refusal, a problem is transient.
+    """
 
     acknowledged: tuple[int, ...]
     problem: str = ""
-    is_refused: bool = False  # one of the other rows, however often it is sent
+    is_refused: bool = False  # the cluster permanently refuses one of the unacknowledged rows
     refused_topic: str | None = None
 
 
@@ -155,7 +170,7 @@ class Waited:
 
 @dataclass(frozen=True, slots=True)
 class Failed:
-    """The database could not do the step, or it is unknown whether it did."""
+    """The result of a step that failed in the database. The step may have taken effect."""
 
     problem: str
 
@@ -165,6 +180,8 @@ Result = Turn | Rows | Published | Removed | Waited | Failed
 
 @dataclass(slots=True)
 class _Hold:
+    """The retry state of a held key or topic."""
+
     until: float
     failures: int
     problem: str
@@ -172,21 +189,24 @@ class _Hold:
 
 @dataclass(slots=True)
 class Relay:
-    """One relay from its start to its end. `now` is in seconds, by a clock that is never set back."""
+    """The state machine of an outbox relay, which turns the result of each step into the next step.
+
+    `now` is in seconds, by a clock that is never set back.
+    """
 
     rows_max: int = ROWS_MAX
     published: int = 0
     has_turn: bool = False
     unremoved: tuple[int, ...] = ()  # rows that are published and still in the table
     _problem: str = ""  # the last one; empty after a success
-    _seen: Beat | None = None
+    _seen: Beat | None = None  # the last heartbeat that was read; unchanged since `_seen_since`
     _seen_since: float = 0.0
-    _beat_at: float = 0.0
-    _window: int = ROWS_MAX
+    _beat_at: float = 0.0  # when this relay last renewed its lease
+    _window: int = ROWS_MAX  # rows per read, from 1 to `rows_max`; shrinks after a refusal
     _failures: int = 0  # in a row
     _sent: tuple[Row, ...] = ()
     _holds: dict[Held, _Hold] = field(default_factory=dict)
-    _tried: Held | None = None  # the last read was for its first row
+    _tried: Held | None = None  # the hold whose first row is being retried
     _floor: Floor = field(default_factory=Floor)
 
     def __post_init__(self) -> None:
@@ -201,11 +221,11 @@ class Relay:
 
     @property
     def problem(self) -> str:
-        """What prevents that events are published; empty if nothing does."""
+        """The reason why events cannot be published; empty if there is none."""
         return self._problem or next((hold.problem for hold in self._holds.values()), "")
 
     def next(self, result: Result, now: float) -> Step:
-        """The step after this result."""
+        """Process the result of the last step, and return the next step."""
         match result:
             case Turn():
                 return self._on_turn(result, now)
@@ -227,7 +247,7 @@ class Relay:
         return TakeTurn(seen, self.published, self.problem)
 
     def _expired(self, now: float) -> Beat | None:
-        """The last beat, if the turn may be taken from its relay."""
+        """Return the last heartbeat if its lease was released or has expired, and otherwise None."""
         if self._seen and (not self._seen.owner or now - self._seen_since >= TURN_S):
             return self._seen
         return None
@@ -245,6 +265,7 @@ class Relay:
         return self._next_read(now)
 
     def _next_read(self, now: float) -> Step:
+        """Return the next read, or the removal or lease renewal that must come before it."""
         if self.unremoved:
             return Remove(self.unremoved)
         if now - self._beat_at >= BEAT_S:
@@ -284,7 +305,10 @@ class Relay:
         return self._next_read(now)
 
     def _on_refusal(self, problem: str, now: float) -> None:
-        """A batch is refused as a whole. Fewer rows are sent until it is known which one is refused."""
+        """Send fewer rows at once until the refused row is isolated, then hold its key.
+
+        The cluster refuses a batch as a whole.
+        """
         if len(self._sent) > 1:
             self._window = max(1, len(self._sent) // 8)
             return
@@ -292,6 +316,7 @@ class Relay:
         self._hold(Held(row.topic, row.key if len(self._holds) < HELD_MAX else None), problem, now)
 
     def _hold(self, held: Held, problem: str, now: float) -> None:
+        """Hold back the events of a key or topic, with a backoff that grows after each failed retry."""
         before = self._holds.pop(self._tried) if self._tried else None
         failures = before.failures + 1 if before else 1
         pause_s = pause_after(failures, first_s=HELD_S, max_s=HELD_MAX_S)
@@ -300,6 +325,7 @@ class Relay:
         self._holds[held] = _Hold(now + pause_s, failures, f"the events of {held} wait: {problem}")
 
     def _after_problem(self, problem: str) -> Step:
+        """Record a transient problem, and return a wait with backoff."""
         self._problem = problem
         self._failures += 1
         return Wait(pause_after(self._failures, first_s=PROBLEM_S, max_s=PROBLEM_MAX_S))

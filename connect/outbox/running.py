@@ -41,7 +41,7 @@ class Progress:
 
 
 def relay_name() -> str:
-    """Of this process, for the table: HOST:PID:RANDOM."""
+    """Return a new unique name for this relay process: HOST:PID:RANDOM."""
     return f"{socket.gethostname()[:100]}:{os.getpid()}:{uuid.uuid4().hex[:8]}"
 
 
@@ -53,7 +53,7 @@ def run(
     *,
     until_empty: bool = False,
 ) -> Progress:
-    """Publishes events until `stop` is set, or until the table has none except those that are held.
+    """Publish events until `stop` is set or, with `until_empty`, until only held events remain.
 
     Failures of the database and of the cluster are retried for ever.
     """
@@ -89,6 +89,7 @@ def run(
 
 
 def perform(step: Step, source: Polling, publisher: Publisher, stop: Stop) -> Result:
+    """Execute one step of the relay, and return its result. A database error becomes `Failed`."""
     try:
         match step:
             case TakeTurn():
@@ -117,6 +118,7 @@ def perform(step: Step, source: Polling, publisher: Publisher, stop: Stop) -> Re
 
 
 def is_empty(database: Database) -> bool:
+    """Return whether the outbox table is empty; False if the database fails."""
     try:
         return database.is_empty()
     except DatabaseError:

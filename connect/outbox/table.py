@@ -72,11 +72,11 @@ KINDS = tuple(OUTBOX)
 
 
 class OutboxError(ValueError):
-    """What is wrong, in one sentence."""
+    """An invalid argument or a failed operation of the outbox, described in one sentence."""
 
 
 def create_statements(kind: str, table: str = DEFAULT_TABLE) -> list[str]:
-    """The SQL statements that create the tables, for migrations. They change nothing if the tables exist.
+    """Return the SQL statements that create the outbox tables, for use in migrations. They change nothing if the tables exist.
 
     `kind` is postgresql, mysql (also for MariaDB) or sqlite. Raises OutboxError.
     """
@@ -86,7 +86,7 @@ def create_statements(kind: str, table: str = DEFAULT_TABLE) -> list[str]:
 
 
 def checked_name(table: str) -> str:
-    """The name of a table, for use in a statement. Raises OutboxError if it would need quotes."""
+    """Validate a table name for use in an SQL statement, and return it. Raises OutboxError if it would need quotes."""
     if not NAME.fullmatch(table):
         raise OutboxError(f"{table!r} is not the name of a table: letters, digits and underscores, also as SCHEMA.TABLE")
     return table

@@ -23,17 +23,21 @@ LIST_S = 30.0  # between listings: somebody may have taken the table out of its 
 
 
 class Tail:
-    """Of one stream. Transactions are named by their ids; `now` is in seconds."""
+    """The outbox rows that await publishing, in commit order, as one replication stream reports them.
+
+    Transactions are named by their ids; `now` is in seconds.
+    """
 
     def __init__(self, running: frozenset[int]) -> None:
-        """`running` are the transactions that had not ended just after the start of the stream."""
-        self._earlier = running
+        """Start with no rows. `running` are the transactions that had not ended just after the start of the stream."""
+        self._earlier = running  # transactions from before the stream that are still running
         self._waiting: dict[int, int | None] = {}  # numbers of rows, each with its transaction until that is known to have ended
         self._listed_at: float | None = None
-        self._has_missed = False
+        self._has_missed = False  # the last read lacked a row whose transaction may still be running
 
     @property
     def is_complete(self) -> bool:
+        """Whether the table has been listed, so that rows from before the start of the stream are known too."""
         return self._listed_at is not None
 
     @property
@@ -42,7 +46,7 @@ class Tail:
 
     @property
     def is_full(self) -> bool:
-        """Then the stream must be given up."""
+        """Whether so many rows wait that the relay must close the stream and poll."""
         return len(self._waiting) >= WAITING_MAX
 
     def on_insert(self, seq: int, *, transaction: int) -> None:
@@ -50,30 +54,41 @@ class Tail:
 
     @property
     def needs_running(self) -> bool:
+        """Whether the caller must query the running transactions and pass them to `on_running`."""
         return bool(self._earlier) or self._has_missed
 
     def on_running(self, running: frozenset[int]) -> None:
-        """The transactions that have not ended."""
+        """Record which transactions are still running; all others have ended."""
         self._earlier &= running
         self._waiting = {seq: one if one in running else None for seq, one in self._waiting.items()}
         self._has_missed = False
 
     def needs_listing(self, now: float) -> bool:
+        """Return whether it is time to list the table's row numbers and pass them to `on_listing`."""
         return not self._earlier and (self._listed_at is None or now - self._listed_at >= LIST_S)
 
     def on_listing(self, seqs: Sequence[int], now: float) -> None:
-        """The numbers of the first WAITING_MAX rows of the table, in order."""
+        """Put the listed rows at the front of the waiting rows.
+
+        `seqs` has the numbers of the table's first WAITING_MAX rows, in order.
+        """
         self._waiting = dict.fromkeys(seqs) | self._waiting
         self._listed_at = now
 
     def narrowed(self, step: Read) -> Read:
-        """The read for the next rows of the log. While events are held, it is unchanged: only the table knows their keys."""
+        """Return the read restricted to the next waiting rows.
+
+        It is unchanged before the first listing, and while events are held: only the table has their keys.
+        """
         if not self.is_complete or step.only or step.without:
             return step
         return replace(step, after=0, among=tuple(islice(self._waiting, step.rows_max)))
 
     def on_rows(self, step: Read, seqs: Sequence[int]) -> None:
-        """What a narrowed read has returned. It may have ended early, so it says nothing about rows behind its last one."""
+        """Forget the rows that a narrowed read did not find, if their transactions have ended.
+
+        The read may have ended early, so it says nothing about rows after its last one.
+        """
         missing = [seq for seq in {*(step.among or ())} - {*seqs} if not seqs or seq < seqs[-1]]
         self._has_missed = any(self._waiting[seq] is not None for seq in missing)
         self.on_removed(seq for seq in missing if self._waiting[seq] is None)

@@ -2,12 +2,12 @@
 
 
 def lsn_text(lsn: int) -> str:
-    """As PostgreSQL writes an address in its log: 16/B374D848."""
+    """Format a log sequence number as PostgreSQL does, such as 16/B374D848."""
     return f"{lsn >> 32:X}/{lsn & 0xFFFFFFFF:X}"
 
 
 def lsn_of(text: str) -> int:
-    """Raises ValueError."""
+    """Parse a log sequence number such as 16/B374D848. Raises ValueError."""
     high, slash, low = text.partition("/")
     if not slash:
         raise ValueError(f"{text!r} is not an LSN")

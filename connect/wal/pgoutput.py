@@ -25,7 +25,10 @@ EPOCH_US = 946_684_800_000_000  # 2000-01-01, in microseconds since 1970
 
 
 class Unchanged(Enum):
-    """A large value that an update has not changed. PostgreSQL keeps it outside of the row (TOAST), and does not log it again."""
+    """The placeholder for a large value that an update has not changed.
+
+    PostgreSQL keeps it outside of the row (TOAST), and does not log it again.
+    """
 
     UNCHANGED = "unchanged"
 
@@ -41,6 +44,8 @@ class ProtocolError(ValueError):
 
 @dataclass(frozen=True, slots=True)
 class Begin:
+    """The message that starts the changes of a committed transaction."""
+
     commit_lsn: int
     timestamp_us: int
     xid: int
@@ -48,6 +53,8 @@ class Begin:
 
 @dataclass(frozen=True, slots=True)
 class Commit:
+    """The message that ends the changes of a transaction."""
+
     end_lsn: int
 
 
@@ -61,6 +68,8 @@ class Column:
 
 @dataclass(frozen=True, slots=True)
 class Relation:
+    """The message that describes a table and its columns. Changes refer to the table by `id`."""
+
     id: int
     schema: str
     name: str
@@ -70,7 +79,7 @@ class Relation:
 
 @dataclass(frozen=True, slots=True)
 class TypeName:
-    """Of a type that is not built in."""
+    """The message that gives the name of a data type that is not built in."""
 
     id: int
     schema: str
@@ -103,7 +112,7 @@ NEW, NULL, SAME, TEXT = 0x4E, 0x6E, 0x75, 0x74  # N, n, u, t
 
 
 def parse(data: bytes) -> Message | None:
-    """None for the origin of a transaction. Raises ProtocolError."""
+    """Parse one pgoutput message. Returns None for an origin message, which is ignored. Raises ProtocolError."""
     code = data[0]
     if code in KINDS:
         return _change(data, KINDS[code])
@@ -140,7 +149,10 @@ def _change(data: bytes, kind: str) -> Change:
 
 
 def _row(data: bytes, start: int) -> tuple[Row, int]:
-    """The row, and where it ends. `data` is longer than the message: the last value may have no length."""
+    """Parse the row at `start`, and return it with the position after it.
+
+    `data` is longer than the message: the last value may have no length.
+    """
     [count] = INT16.unpack_from(data, start)
     start += 2
     row: list[Value] = []
@@ -178,5 +190,6 @@ def _relation(data: bytes) -> Relation:
 
 
 def _name(data: bytes, start: int) -> tuple[str, int]:
+    """Return the zero-terminated string at `start`, and the position after it."""
     end = data.index(0, start)
     return data[start:end].decode(), end + 1

@@ -36,10 +36,10 @@ class ServerError(DatabaseError):
 
 
 class Stream:
-    """One run of a slot's stream. Every method raises DatabaseError."""
+    """A connection that streams the changes of one logical replication slot. Every method raises DatabaseError."""
 
     def __init__(self, url: str, slot: str, publication: str, lsn: int, *, setup: str = "") -> None:
-        """From the first transaction that was committed after `lsn`. The query `setup` runs first."""
+        """Connect, and start streaming at the first transaction committed after `lsn`. The query `setup` runs first."""
         with _one_line():
             self._connection = pq.PGconn.connect(make_conninfo(url, replication="database").encode())
         if self._connection.status != pq.ConnStatus.OK:
@@ -68,7 +68,7 @@ class Stream:
         self._connection.finish()
 
     def read(self, timeout_s: float) -> tuple[int, bytes] | None:
-        """The next message of the output plugin, after its address in the log; None if there is none in time."""
+        """Return the LSN and the bytes of the next message of the output plugin, or None if none arrives in time."""
         while True:
             with _one_line():
                 size, data = self._connection.get_copy_data(1)
@@ -92,7 +92,7 @@ class Stream:
         return ServerError(text.splitlines()[0] if text else "the server has ended the stream", result)
 
     def _wait(self, timeout_s: float) -> bool:
-        """Whether more data has come."""
+        """Wait for data from the server, and return whether any arrived. Sends a status update first if one is due."""
         if time.monotonic() - self._confirmed_at >= FEEDBACK_S:
             self.confirm(self._confirmed)
         if not select.select([self._connection.socket], [], [], timeout_s)[0]:
@@ -102,12 +102,12 @@ class Stream:
         return True
 
     def keep_alive(self) -> None:
-        """To be called while the stream is not read."""
+        """Send a status update if one is due, so that the server keeps the connection. Call it while the stream is not read."""
         if time.monotonic() - self._confirmed_at >= KEEP_ALIVE_S:
             self.confirm(self._confirmed)
 
     def confirm(self, lsn: int) -> None:
-        """The server may remove its log before `lsn`."""
+        """Report to the server that everything before `lsn` is processed, so that it may remove that part of its log."""
         self._confirmed, self._confirmed_at = lsn, time.monotonic()
         now_us = time.time_ns() // 1000 - EPOCH_US
         with _one_line():
@@ -117,6 +117,7 @@ class Stream:
 
 @contextmanager
 def _one_line() -> Iterator[None]:
+    """Convert psycopg's errors into a DatabaseError with a one-line message."""
     try:
         yield
     except Error as error:
