@@ -73,7 +73,7 @@ async def add_async(
     row = row_of(topic, key, event, headers or {}, event_type, event_id)
     if not hasattr(target, "execute"):
         raise TypeError(f"{type(target).__name__} is neither a session nor a connection")
-    match _root_of(type(target)):
+    match _package_of(type(target)):
         case "sqlalchemy":
             await _execute(target, table, row)
         case "asyncpg":
@@ -120,8 +120,8 @@ def check_headers(headers: Iterable[tuple[object, str]]) -> None:
 
 def check_text(name: str, text: str) -> None:
     """Raise ValueError if the text cannot be encoded as UTF-8."""
-    if not text.isascii() and (found := SURROGATE.search(text)):
-        raise ValueError(f"{name} is not valid Unicode: it contains {found[0]!r}")
+    if not text.isascii() and (surrogate := SURROGATE.search(text)):
+        raise ValueError(f"{name} is not valid Unicode: it contains {surrogate[0]!r}")
 
 
 def payload_of(event: object) -> bytes | None:
@@ -150,12 +150,12 @@ def _execute(target: Any, table: str, row: Mapping[str, object]) -> Any:
 
 def _positional(target: Any, table: str, row: Mapping[str, object]) -> tuple[str, tuple[object, ...]]:
     """Return the INSERT statement and its values in the parameter style of the connection's DB-API driver."""
-    modules = [sys.modules.get(_root_of(one)) for one in type(target).__mro__]
+    modules = [sys.modules.get(_package_of(base)) for base in type(target).__mro__]
     styles = [getattr(module, "paramstyle", None) for module in modules]
     placeholder = "?" if "qmark" in styles else "%s"
     return insert_statement(table, [placeholder] * len(INSERTED)), tuple(row[name] for name in INSERTED)
 
 
-def _root_of(kind: type) -> str:
+def _package_of(kind: type) -> str:
     """Return the name of the top-level package that defines a class."""
     return kind.__module__.partition(".")[0]

@@ -113,7 +113,8 @@ class Database:
             raise DatabaseError(f"logical replication needs PostgreSQL, and this database is {self.kind}")
         name = f"{self.table.lower().replace('.', '_')}_inserts"[-NAME_MAX:]
         with self._transaction() as connection:
-            if (level := connection.exec_driver_sql("SHOW wal_level").scalar()) != "logical":
+            level = connection.exec_driver_sql("SHOW wal_level").scalar()
+            if level != "logical":
                 raise DatabaseError(f"wal_level is {level}; logical replication needs wal_level=logical")
             connection.exec_driver_sql(f"SELECT pg_advisory_xact_lock(hashtext('{name}'))")  # relays can start at the same time
             is_right = connection.execute(text(PUBLISHED), {"table": self.table, "name": name}).scalar()
@@ -152,12 +153,12 @@ class Database:
                 ),
                 values,
             ).rowcount
-            found = connection.execute(text(f"SELECT owner, beat FROM {self.table}_relay WHERE id = 1")).first()
+            lease = connection.execute(text(f"SELECT owner, beat FROM {self.table}_relay WHERE id = 1")).first()
             writers = self._writers(connection) if self.kind == "postgresql" and changed else None
-        if found is None:
+        if lease is None:
             self._insert_turn()
             return Turn(False, Beat("", 0))
-        return Turn(changed == 1, Beat(found.owner, found.beat), writers)
+        return Turn(changed == 1, Beat(lease.owner, lease.beat), writers)
 
     def _writers(self, connection: Connection) -> frozenset[str]:
         """Return the transactions that hold a write lock on the outbox table.
@@ -195,12 +196,12 @@ class Database:
         rows: list[Row] = []
         size = 0
         with self._transaction() as connection, _undecoded(connection):
-            found = connection.execution_options(yield_per=ROWS_AT_ONCE).execute(statement, values)
-            for columns in found:
+            result = connection.execution_options(yield_per=ROWS_AT_ONCE).execute(statement, values)
+            for columns in result:
                 rows.append(_row_of(columns))
                 size += len(rows[-1].value or b"")
                 if size >= BYTES_MAX:
-                    found.close()
+                    result.close()
                     break
             if rows and self.kind == "postgresql":
                 connection.exec_driver_sql(FLUSH)
@@ -263,7 +264,8 @@ def _undecoded(connection: Connection) -> Iterator[None]:
     """
     driver = connection.connection.dbapi_connection
     name, value = ("text_factory", _text) if connection.dialect.name == "sqlite" else ("use_unicode", False)
-    if (before := getattr(driver, name, None)) is None:
+    before = getattr(driver, name, None)
+    if before is None:
         yield
         return
     setattr(driver, name, value)
@@ -308,31 +310,33 @@ def _row_of(columns: Any) -> Row:
     Programs other than `outbox.add` can write to the table, so a row may have anything that its columns allow.
     """
     seq, event_id, topic, key, event_type, payload, headers, created_ms = columns
-    event_id, topic, key = _text(event_id), _text(topic), _text(key)
+    event_id = _text(event_id)
+    topic = _text(topic)
+    key = _text(key)
     try:
-        found = [(EVENT_ID, event_id)]
+        record_headers = [(EVENT_ID, event_id)]
         if event_type:
-            found.append((EVENT_TYPE, _text(event_type)))
+            record_headers.append((EVENT_TYPE, _text(event_type)))
         if headers:
-            found += _headers_of(headers)
-        check_headers(found)
+            record_headers += _headers_of(headers)
+        check_headers(record_headers)
         check_text("the key", key)
         if not TOPIC.fullmatch(topic):
             raise ValueError("a topic has up to 249 letters, digits, '.', '_' and '-'")
         if not isinstance(created_ms, int):
             raise ValueError(f"created_ms is {created_ms!r}, not a whole number")
         value = payload.encode(errors="surrogateescape") if isinstance(payload, str) else payload_of(payload)
-        return Row(seq, event_id, topic, key, value, tuple(found), created_ms)
+        return Row(seq, event_id, topic, key, value, tuple(record_headers), created_ms)
     except (ValueError, TypeError, RecursionError) as error:
         return Row(seq, event_id, topic, key, None, (), created_ms if isinstance(created_ms, int) else _now_ms(), str(error))
 
 
 def _headers_of(column: object) -> list[tuple[str, str]]:
     """Parse the JSON of the headers column into pairs, without any header `event-id`."""
-    found = json.loads(_text(column))
-    if not isinstance(found, dict):
+    headers = json.loads(_text(column))
+    if not isinstance(headers, dict):
         raise ValueError("the headers are not a JSON object")
-    others = [(name, value) for name, value in found.items() if name != EVENT_ID]
+    others = [(name, value) for name, value in headers.items() if name != EVENT_ID]
     return [(name, value if isinstance(value, str) else json.dumps(value, allow_nan=False)) for name, value in others]
 
 

@@ -46,7 +46,8 @@ class Floor:
     def on_writers(self, writers: frozenset[str]) -> None:
         """Record which transactions write to the table now (steps 2 and 3 above). They must be listed after all reads so far."""
         if self._noted and not self._noted[1] & writers:
-            self._settled, self._noted = self._noted[0], None
+            self._settled = self._noted[0]
+            self._noted = None
         if self._noted is None and self._last > max(self._floor, self._settled):
             self._noted = self._last, writers
 

@@ -67,14 +67,16 @@ class Following(Polling):
     def close(self) -> None:
         if self._inserts:
             self._inserts.close()
-        self._inserts, self.problem = None, ""
+        self._inserts = None
+        self.problem = ""
 
     def _current_tail(self) -> Tail | None:
         """Bring the list of waiting rows up to date and return it, or None if the relay must poll."""
         self._receive(0.0)
         if self._inserts is None:
             return None
-        tail, now = self._inserts.tail, time.monotonic()
+        tail = self._inserts.tail
+        now = time.monotonic()
         if tail.needs_running:
             tail.on_running(self.database.running_transactions())
         if tail.needs_listing(now):
@@ -88,7 +90,8 @@ class Following(Polling):
         """Open the stream if that is due, and process its messages. Falls back to polling if the stream fails."""
         try:
             if self._inserts is None and time.monotonic() >= self._open_at:
-                self._inserts, self.problem = _Inserts(self.database, self._publication), ""
+                self._inserts = _Inserts(self.database, self._publication)
+                self.problem = ""
             if self._inserts:
                 self._inserts.receive(timeout_s)
         except errors.DatabaseError as error:
@@ -142,7 +145,7 @@ class _Inserts:
 
 def _libpq_url(database: Database) -> str:
     url = database.url
-    given = url.translate_connect_args(username="user", database="dbname")
-    given |= {name: ",".join(values) for name, values in url.normalized_query.items()}
-    ours = {"connect_timeout": CONNECT_S, "tcp_user_timeout": 1000 * STATEMENT_S, "client_encoding": "UTF8"}
-    return make_conninfo(**given | ours)
+    parameters = url.translate_connect_args(username="user", database="dbname")
+    parameters |= {name: ",".join(values) for name, values in url.normalized_query.items()}
+    overrides = {"connect_timeout": CONNECT_S, "tcp_user_timeout": 1000 * STATEMENT_S, "client_encoding": "UTF8"}
+    return make_conninfo(**parameters | overrides)

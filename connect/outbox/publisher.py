@@ -68,18 +68,20 @@ class Publisher:
 
         A malformed row counts as refused, and no later row is sent.
         """
-        place = next((place for place, row in enumerate(rows) if row.flaw), None)
-        if place is None:
+        flawed_index = next((index for index, row in enumerate(rows) if row.flaw), None)
+        if flawed_index is None:
             return self._publish(rows)
-        result = self._publish(rows[:place]) if place else Published(())
+        result = self._publish(rows[:flawed_index]) if flawed_index else Published(())
         return (
-            result if result.problem else replace(result, problem=f"row {rows[place].seq}: {rows[place].flaw}", is_refused=True)
+            result
+            if result.problem
+            else replace(result, problem=f"row {rows[flawed_index].seq}: {rows[flawed_index].flaw}", is_refused=True)
         )
 
     def _publish(self, rows: Sequence[Row]) -> Published:
         try:
             for topic in sorted({row.topic for row in rows} - self._known_topics):
-                if problem := self._examine(topic):
+                if problem := self._check_topic(topic):
                     return Published((), problem, refused_topic=topic)
             # Nothing is behind a single row. A producer that is not idempotent starts at once, and survives a refusal.
             producer = self._producer(is_gapless=len(rows) > 1)
@@ -105,7 +107,7 @@ class Publisher:
             self._producers[is_gapless] = Producer(settings, logger=SILENT)
         return self._producers[is_gapless]
 
-    def _examine(self, topic: str) -> str | None:
+    def _check_topic(self, topic: str) -> str | None:
         """Check a topic's settings, and return why events cannot be published to it exactly once, or None.
 
         Raises KafkaException.
@@ -113,19 +115,19 @@ class Publisher:
         resource = ConfigResource(ConfigResource.Type.TOPIC, topic)
         client = AdminClient(self._settings, logger=SILENT)
         try:
-            found = client.describe_configs([resource], request_timeout=REQUEST_TIMEOUT_S)[resource].result()
+            configs = client.describe_configs([resource], request_timeout=REQUEST_TIMEOUT_S)[resource].result()
         except KafkaException as error:
             if not self._allow_duplicates:
                 if is_passing(error.args[0]):
                     raise
                 return sentence(error.args[0])
-            found = {}  # the client may not see them, or the topic is created by its first record
-        if not self._allow_duplicates and _number(found, WINDOW_SETTING) <= 0:
+            configs = {}  # the client may not see them, or the topic is created by its first record
+        if not self._allow_duplicates and _integer_setting(configs, WINDOW_SETTING) <= 0:
             return (
                 f"it has no deduplication window, so a crash could publish events twice; "
                 f"set {WINDOW_SETTING}, or use --allow-duplicates"
             )
-        self._limit_batches(_number(found, SIZE_SETTING) or BATCH_BYTES_MAX)
+        self._limit_batches(_integer_setting(configs, SIZE_SETTING) or BATCH_BYTES_MAX)
         self._known_topics.add(topic)
         return None
 
@@ -211,6 +213,6 @@ def is_passing(error: KafkaError) -> bool:
     return error.code() not in TOPIC_REFUSALS and (error.code() < 0 or error.retriable())
 
 
-def _number(found: Mapping[str, Any], name: str) -> int:
+def _integer_setting(configs: Mapping[str, Any], name: str) -> int:
     """Return a topic setting as an integer, or 0 if the cluster does not report it."""
-    return int(found[name].value or 0) if name in found else 0
+    return int(configs[name].value or 0) if name in configs else 0

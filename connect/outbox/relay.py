@@ -206,7 +206,7 @@ class Relay:
     _failures: int = 0  # in a row
     _sent: tuple[Row, ...] = ()
     _holds: dict[Held, _Hold] = field(default_factory=dict)
-    _tried: Held | None = None  # the hold whose first row is being retried
+    _retried: Held | None = None  # the hold whose first row is being retried
     _floor: Floor = field(default_factory=Floor)
 
     def __post_init__(self) -> None:
@@ -238,7 +238,7 @@ class Relay:
                 self.unremoved = ()
                 return self._next_read(now)
             case Waited():
-                return self._next_read(now) if self.has_turn else self._take_turn(self._expired(now))
+                return self._next_read(now) if self.has_turn else self._take_turn(self._expired_beat(now))
             case Failed(problem):
                 self._floor.forget()
                 return self._after_problem(problem)
@@ -246,7 +246,7 @@ class Relay:
     def _take_turn(self, seen: Beat | None) -> Step:
         return TakeTurn(seen, self.published, self.problem)
 
-    def _expired(self, now: float) -> Beat | None:
+    def _expired_beat(self, now: float) -> Beat | None:
         """Return the last heartbeat if its lease was released or has expired, and otherwise None."""
         if self._seen and (not self._seen.owner or now - self._seen_since >= TURN_S):
             return self._seen
@@ -255,9 +255,10 @@ class Relay:
     def _on_turn(self, turn: Turn, now: float) -> Step:
         self.has_turn = turn.is_ours
         if turn.beat != self._seen:
-            self._seen, self._seen_since = turn.beat, now
+            self._seen = turn.beat
+            self._seen_since = now
         if not turn.is_ours:
-            expired = self._expired(now)
+            expired = self._expired_beat(now)
             return self._take_turn(expired) if expired else Wait(BEAT_S)
         self._beat_at = now
         if turn.writers is not None:
@@ -270,17 +271,17 @@ class Relay:
             return Remove(self.unremoved)
         if now - self._beat_at >= BEAT_S:
             return self._take_turn(None)
-        self._tried = next((held for held, hold in self._holds.items() if now >= hold.until), None)
-        if self._tried:
-            return Read(1, only=self._tried)
+        self._retried = next((held for held, hold in self._holds.items() if now >= hold.until), None)
+        if self._retried:
+            return Read(1, only=self._retried)
         return Read(self._window, self.held, after=0 if self._holds else self._floor.start_of_read(now))
 
     def _on_rows(self, rows: tuple[Row, ...], now: float) -> Step:
         self._sent = rows
         if rows:
             return Publish(rows)
-        if self._tried:  # somebody removed them
-            del self._holds[self._tried]
+        if self._retried:  # somebody removed them
+            del self._holds[self._retried]
             return self._next_read(now)
         self._problem = ""
         return Wait(IDLE_S, is_for_rows=True)
@@ -288,7 +289,7 @@ class Relay:
     def _on_published(self, result: Published, now: float) -> Step:
         self.published += len(result.acknowledged)
         self.unremoved = result.acknowledged
-        if result.refused_topic is not None and not self._tried and len(self._holds) >= HELD_TOPICS_MAX:
+        if result.refused_topic is not None and not self._retried and len(self._holds) >= HELD_TOPICS_MAX:
             return self._after_problem(f"{HELD_TOPICS_MAX} topics and keys are refused, the last one: {result.problem}")
         if result.refused_topic is not None:
             self._hold(Held(result.refused_topic), result.problem, now)
@@ -297,9 +298,10 @@ class Relay:
         elif result.problem:
             return self._after_problem(result.problem)
         else:
-            self._problem, self._failures = "", 0
-            if self._tried:
-                del self._holds[self._tried]
+            self._problem = ""
+            self._failures = 0
+            if self._retried:
+                del self._holds[self._retried]
             else:
                 self._window = min(self.rows_max, 8 * self._window)
         return self._next_read(now)
@@ -317,11 +319,11 @@ class Relay:
 
     def _hold(self, held: Held, problem: str, now: float) -> None:
         """Hold back the events of a key or topic, with a backoff that grows after each failed retry."""
-        before = self._holds.pop(self._tried) if self._tried else None
-        failures = before.failures + 1 if before else 1
+        previous = self._holds.pop(self._retried) if self._retried else None
+        failures = previous.failures + 1 if previous else 1
         pause_s = pause_after(failures, first_s=HELD_S, max_s=HELD_MAX_S)
         if held.key is None:
-            self._holds = {other: hold for other, hold in self._holds.items() if other.topic != held.topic}
+            self._holds = {existing: hold for existing, hold in self._holds.items() if existing.topic != held.topic}
         self._holds[held] = _Hold(now + pause_s, failures, f"the events of {held} wait: {problem}")
 
     def _after_problem(self, problem: str) -> Step:

@@ -60,7 +60,7 @@ class Tail:
     def on_running(self, running: frozenset[int]) -> None:
         """Record which transactions are still running; all others have ended."""
         self._earlier &= running
-        self._waiting = {seq: one if one in running else None for seq, one in self._waiting.items()}
+        self._waiting = {seq: transaction if transaction in running else None for seq, transaction in self._waiting.items()}
         self._has_missed = False
 
     def needs_listing(self, now: float) -> bool:

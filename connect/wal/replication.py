@@ -49,7 +49,8 @@ class Stream:
             self._execute(setup, pq.ExecStatus.TUPLES_OK)
         self._execute(f'START_REPLICATION SLOT "{slot}" LOGICAL {lsn_text(lsn)} ({options})', pq.ExecStatus.COPY_BOTH)
         self._connection.nonblocking = 1
-        self._confirmed, self._confirmed_at = lsn, 0.0
+        self._confirmed = lsn
+        self._confirmed_at = 0.0
         self.end = lsn  # the server has sent everything that was committed before it
 
     def _execute(self, command: str, expected: pq.ExecStatus) -> None:
@@ -108,7 +109,8 @@ class Stream:
 
     def confirm(self, lsn: int) -> None:
         """Report to the server that everything before `lsn` is processed, so that it may remove that part of its log."""
-        self._confirmed, self._confirmed_at = lsn, time.monotonic()
+        self._confirmed = lsn
+        self._confirmed_at = time.monotonic()
         now_us = time.time_ns() // 1000 - EPOCH_US
         with _one_line():
             self._connection.put_copy_data(STATUS.pack(b"r", lsn, lsn, lsn, now_us, False))
