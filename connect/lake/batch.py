@@ -30,6 +30,8 @@ SCHEMA_HEADERS = frozenset(HEADERS.values())
 
 
 class _Record(NamedTuple):
+    """A message with its decoded fields."""
+
     message: Message
     headers: Any
     value: Decoded  # with the fields of the key
@@ -37,12 +39,18 @@ class _Record(NamedTuple):
 
 
 class _Part(NamedTuple):
+    """A run of pending rows: their metadata columns (`own`), and the arrays of their fields."""
+
     own: pa.RecordBatch
     values: dict[str, pa.Array]  # by field, with the batch's present types
 
 
 class Prepared(NamedTuple):
-    """Records have `own` columns if none needs a step in Python, and `columns` if they are flat JSON, too."""
+    """Polled records with the Arrow arrays that could be built ahead of `Batch.add`.
+
+    `own` has the metadata columns if no record needs decoding in Python; `columns` has the fields if the values are also flat
+    JSON.
+    """
 
     messages: Sequence[Message]
     headers: list[Any]
@@ -52,9 +60,10 @@ class Prepared(NamedTuple):
 
 
 class Batch:
-    """`kind` is that of the table with these rows, and `size` their bytes in memory. `wanted` has the declared columns.
+    """The rows and rejected records of one topic that await the next commit.
 
-    `declared` also has those of `earlier` runs, which still take numbers as text.
+    `kind` has the table's column types including these rows, and `size` their bytes in memory. `wanted` has the columns that
+    this run declares. `declared` also has those of `earlier` runs, which still accept numbers as text.
     """
 
     def __init__(
@@ -69,7 +78,7 @@ class Batch:
         self._mismatches: list[tuple[Message, Any, str]] = []
 
     def prepare(self, messages: Sequence[Message]) -> Prepared:
-        """The part of `add` that changes nothing, so another thread may do it."""
+        """Convert messages to Arrow as far as the fast path allows, for `add`. Changes nothing, so another thread may call it."""
         kind, headers, count = self.kind, all_headers_or_marks(messages), len(messages)
         has_schema_header = any(one is UNREADABLE or not SCHEMA_HEADERS.isdisjoint(dict(one)) for one in filter(None, headers))
         if not messages or has_schema_header or self._decoder.is_raw:
@@ -89,7 +98,7 @@ class Batch:
         return Prepared(messages, headers, pa.record_batch(own, schema=OF_RECORD), columns, kind)
 
     def add(self, records: Prepared) -> None:
-        """Each record becomes a row of one of the two tables. Raises AdminError."""
+        """Add each record as a row, or as a rejected record if it does not fit. Raises AdminError."""
         self._add(records)
         self._keep_mismatches()
 
@@ -105,7 +114,7 @@ class Batch:
         return self.add_until_mismatch(self.prepare(messages[:index])) or (index, reasons[id(messages[index])])
 
     def tables(self) -> tuple[pa.Table, pa.Table]:
-        """The rows, and the rejected records."""
+        """Return the pending rows and the rejected records as two Arrow tables."""
         schema, fields, parts = self._layout.of_rows(self.kind), type_of(self.kind), []
         for own, values in self._parts:
             nulls = pa.nulls(len(own), fields)  # its fields share one buffer
@@ -116,7 +125,10 @@ class Batch:
 
     @property
     def _reads_connect(self) -> bool:
-        """A table that has stored Connect's events as plain JSON continues so. A `--column` for their schema does the same."""
+        """Whether Kafka Connect's JSON events are decoded by their embedded schema.
+
+        They are not if the table has stored them as plain JSON, or if a `--column` declares their schema field.
+        """
         return MESSAGE in fields_of(self.kind) or not (is_stored_plain(self.kind) or "schema" in fields_of(self._wanted))
 
     def _add(self, records: Prepared) -> None:
@@ -126,7 +138,7 @@ class Batch:
             self._add_decoded(list(filter(None, map(self._decoded, records.messages, records.headers))))
 
     def _plain_columns(self, records: Prepared) -> list[pa.Array] | None:
-        """None unless each value is a plain JSON object that fits."""
+        """Return the arrays of the values' fields, or None unless each value is a plain JSON object that fits."""
         if records.kind != self.kind:
             records = self.prepare(records.messages)
         if records.columns is not None:
@@ -157,6 +169,7 @@ class Batch:
         self._keep(pa.record_batch(own, schema=OF_RECORD), columns)
 
     def _decoded(self, message: Message, headers: Any) -> _Record | None:
+        """Decode a message's value and key. If that fails, record the mismatch and return None."""
         topic = message.topic() or ""
         try:
             if headers is UNREADABLE:
@@ -176,7 +189,7 @@ class Batch:
         return _Record(message, headers, value, key.kind)
 
     def _fit(self, records: Sequence[_Record]) -> list[pa.Array]:
-        """Raises Mismatch."""
+        """Return the arrays for the records, and add the columns that their schemas and values need. Raises Mismatch."""
         kind = self.kind
         for record in {(id(one.value.kind), id(one.key_kind)): one for one in records}.values():
             of_schemas = merged(record.value.kind, of_fields({KEY_FIELDS: record.key_kind}))
@@ -184,7 +197,7 @@ class Batch:
         return self._columns(kind, [record.value.fields for record in records])
 
     def _columns(self, kind: Kind, values: Sequence[dict[str, Any]]) -> list[pa.Array]:
-        """The table gains columns only if all values fit. Raises Mismatch."""
+        """Return the arrays for the values, and widen the batch's columns if all values fit. Raises Mismatch."""
         wider, columns = _fitted(kind, values, fixed=self._fixed, wanted=self._wanted, declared=self.declared)
         try:
             self._widen(wider)
@@ -194,7 +207,7 @@ class Batch:
         return columns
 
     def _widen(self, kind: Kind) -> None:
-        """Raises ValueError, and changes nothing then."""
+        """Convert the pending rows to the wider `kind`. Raises ValueError, without any change, if a number would be rounded."""
         old, new = fields_of(self.kind), fields_of(kind)
         if changed := {name for name in old if old[name] != new[name]}:
             self._parts = [
@@ -204,7 +217,7 @@ class Batch:
         self.kind = kind
 
     def _sift(self, records: Sequence[_Record]) -> list[_Record]:
-        """Those that fit. It halves the records until each mismatch is alone."""
+        """Return the records that fit, and record the others as mismatches. Bisects the records to isolate each mismatch."""
         try:
             self._fit(records)
         except Mismatch as error:
@@ -217,7 +230,10 @@ class Batch:
         return list(records)
 
     def _with_smaller_key(self, record: _Record) -> _Record | None:
-        """None if the table has room for the key. Otherwise the key becomes JSON, or stays bytes if it is too deep for that."""
+        """Return the record with its key as JSON, or only as bytes if it is too deep for that.
+
+        Returns None if there is no decoded key, or the table has room for its columns.
+        """
         fields = dict(record.value.fields)
         if not (key := {name: fields.pop(name) for name in OF_KEY if name in fields}):
             return None
@@ -229,7 +245,7 @@ class Batch:
         return _Record(record.message, record.headers, record.value._replace(fields=fields))
 
     def _with_rest(self, record: _Record) -> _Record:
-        """The fields for which the table has no room become one value of JSON."""
+        """Return the record with the fields that fit no existing column gathered into one JSON field."""
         fields: dict[str, Any] = {REST: {}}
         for name, value in record.value.fields.items():
             try:
@@ -242,10 +258,12 @@ class Batch:
         return _Record(record.message, record.headers, Decoded(fields, {"fields": {REST: "json"}}, record.value.schema))
 
     def _keep(self, part: pa.RecordBatch, columns: list[pa.Array]) -> None:
+        """Append rows to the batch, given their metadata columns and the arrays of their fields."""
         self._parts.append(_Part(part, dict(zip(fields_of(self.kind), columns, strict=True))))
         self.size += PART_BYTES + part.nbytes + sum(one.nbytes for one in columns)
 
     def _keep_mismatches(self) -> None:
+        """Turn the recorded mismatches into rows of the table of rejected records."""
         if not self._mismatches:
             return
         messages, headers, reasons = zip(*self._mismatches, strict=True)
@@ -259,7 +277,7 @@ class Batch:
 def _fitted(
     kind: Kind, values: Sequence[dict[str, Any]], *, fixed: Kind, wanted: Kind, declared: Kind
 ) -> tuple[Kind, list[pa.Array]]:
-    """The arrays, with as few new columns as possible. Raises Mismatch."""
+    """Return the column types and the arrays that hold the values, with as few new columns as possible. Raises Mismatch."""
     try:
         check_width(kind)
         with suppress(Mismatch):
@@ -281,12 +299,13 @@ def _keys(messages: Sequence[Message]) -> pa.Array:
 
 
 def _may_decode(keys: pa.Array) -> bool:
-    """The first test is much faster, and suffices for text."""
+    """Return whether any key may be JSON or begin with a schema id. A fast search for single bytes rules out plain text."""
     text = keys.buffers()[2].to_pybytes()
     return any(one in text for one in b"{\0\1") and pc.match_substring_regex(keys, DECODABLE_KEY).true_count > 0
 
 
 def _places(messages: Sequence[Message]) -> tuple[list[Any], list[Any]]:
+    """Return the partitions and the offsets of the messages."""
     return list(map(Message.partition, messages)), list(map(Message.offset, messages))
 
 
@@ -298,7 +317,10 @@ def _headers(headers: Sequence[Any]) -> pa.Array:
 
 
 def _times(messages: Sequence[Message]) -> list[int]:
-    """Milliseconds, or -1. librdkafka reports 0 for a record of Kafka's format 0, which has no timestamp."""
+    """Return the timestamp of each message in milliseconds, or -1 if it has none.
+
+    librdkafka reports 0 for a record of Kafka's format 0, which has no timestamp.
+    """
     times = list(map(itemgetter(1), map(Message.timestamp, messages)))
     if not all(times):
         times = [-1 if form == TIMESTAMP_NOT_AVAILABLE else one for form, one in map(Message.timestamp, messages)]
@@ -306,5 +328,6 @@ def _times(messages: Sequence[Message]) -> list[int]:
 
 
 def _moments(times: list[int]) -> pa.Array:
+    """Convert milliseconds to the array of the timestamp column, with null for negative values."""
     moments = pa.array(times if min(times) >= 0 else [one if one >= 0 else None for one in times], pa.timestamp("ms", "UTC"))
     return moments.cast(OF_RECORD.field("_timestamp").type)

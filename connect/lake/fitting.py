@@ -2,6 +2,12 @@
 
 The type of a committed column never changes, because Iceberg could not read the old files then. If `price` is a long, 2.55 goes
 to its sibling `price_decimal`. The last choice is `price_json`, which holds any value.
+
+Example: the table has the column `price` (long), and the record {"price": 2.55, "tax": 1} arrives.
+
+    grown        adds `tax` (long); `price` is committed, so it stays a long
+    spread       moves 2.55 to the sibling field of `price` for decimals
+    grown again  adds that sibling's column, `price_decimal`
 """
 
 import re
@@ -49,7 +55,9 @@ NANOSECONDS = re.compile(r"(.*[.,]\d{6})(\d{1,3})(\D.*)?")
 
 
 def grown(kind: Kind, values: Sequence[Any], *, fixed: Kind, wanted: Kind, depth: int = 0) -> Kind:
-    """With columns for the fields of the values. A column of numbers can become wider unless it is in `fixed`.
+    """Return `kind` extended with columns for the values' new fields.
+
+    A column of numbers can become wider unless it is in `fixed`.
 
     Raises TooLarge.
     """
@@ -89,7 +97,7 @@ def grown(kind: Kind, values: Sequence[Any], *, fixed: Kind, wanted: Kind, depth
 
 
 def with_numbers(kind: Kind, value: Any, declared: Kind) -> Any:
-    """A copy in which a text becomes a number if its column is declared as numeric, and holds that number exactly."""
+    """Return a copy of the value in which text becomes a number if its declared numeric column holds that number exactly."""
     match kind, value:
         case str(), "" if kind == declared and is_numeric(kind):
             return None  # an empty cell of a CSV file
@@ -106,7 +114,9 @@ def with_numbers(kind: Kind, value: Any, declared: Kind) -> Any:
 
 
 def spread(kind: Kind, record: dict[str, Any], wanted: Kind) -> dict[str, Any]:
-    """A copy in which each value has the name of a column that can hold it. A declared field gets no sibling.
+    """Return a copy of the record with values that do not fit their columns moved to sibling fields.
+
+    A declared field gets no sibling.
 
     Raises Mismatch.
     """
@@ -125,17 +135,17 @@ def spread(kind: Kind, record: dict[str, Any], wanted: Kind) -> dict[str, Any]:
 
 
 def siblings(kind: Kind) -> set[tuple[str, str]]:
-    """The path of each field that has a sibling, and the end of the sibling's name."""
+    """Return the path and the type suffix for each sibling column, such as ("price", "decimal")."""
     names = (path.rpartition(OWN) for path, _ in leaves(kind))
     return {(field.replace(OWN, "_"), end) for field, mark, end in names if mark and end in SIBLINGS}
 
 
 class _Unfit(Exception):
-    """A column cannot hold a value."""
+    """The signal that a column cannot hold a value."""
 
 
 def _placed(kind: Kind, value: Any, wanted: Kind = None) -> Any:
-    """Raises _Unfit."""
+    """Return the value as a column of this kind stores it, with nested misfits moved to siblings. Raises _Unfit."""
     if value is None or (isinstance(kind, str) and fits(kind, value)):
         return value
     match kind, value:
@@ -149,7 +159,10 @@ def _placed(kind: Kind, value: Any, wanted: Kind = None) -> Any:
 
 
 def _beside(name: str, column: Kind, value: Any) -> dict[str, Any]:
-    """The value in its sibling. A branch of an Avro union also stays in the column that it had before the union grew."""
+    """Return the value under the name of the sibling field for its type.
+
+    A branch of an Avro union also stays in the column that it had before the union grew.
+    """
     found = {name + OWN + _kind_of(value).partition("(")[0]: value}
     with suppress(_Unfit):
         if type(value) is tuple and _placed(column, value[1]) == value[1]:
@@ -158,7 +171,10 @@ def _beside(name: str, column: Kind, value: Any) -> dict[str, Any]:
 
 
 def _with_nanoseconds(name: str, column: Kind, value: Any) -> dict[str, Any] | None:
-    """Iceberg has microseconds. The other digits go to a field of the same shape. None if the value is no such time."""
+    """Split a timestamp into two fields: the microseconds that Iceberg can store, and the remaining nanoseconds.
+
+    Both have the shape of the value. Returns None if the value is no such timestamp.
+    """
     try:
         moments, rests = _split(column, value)
         return {name: _placed(column, moments), f"{name}{' ' if column in MOMENTS else OWN}nanos": rests}
@@ -167,6 +183,7 @@ def _with_nanoseconds(name: str, column: Kind, value: Any) -> dict[str, Any] | N
 
 
 def _split(kind: Kind, value: Any) -> tuple[Any, Any]:
+    """Return the value with its timestamps truncated to microseconds, and the removed nanoseconds in the same shape."""
     match kind, value:
         case {"list": item}, list():
             pairs = [_split(item, one) for one in value]
@@ -180,6 +197,7 @@ def _split(kind: Kind, value: Any) -> tuple[Any, Any]:
 
 
 def _sibling_kind(name: str, fields: dict[str, Kind]) -> Kind:
+    """Return the kind that a sibling field's name implies, or None for an ordinary field."""
     field, mark, end = name.rpartition(OWN)
     if not mark:
         return None
@@ -187,10 +205,12 @@ def _sibling_kind(name: str, fields: dict[str, Kind]) -> Kind:
 
 
 def _kind_of(value: Any) -> str:
+    """Return the first scalar type that holds the value exactly, or "json"."""
     return next((one for one in CHOICES.get(type(value), ()) if fits(one, value)), "json")
 
 
 def _wide_enough(kind: str, values: Sequence[Any]) -> str:
+    """Return the narrowest numeric type that holds all the numbers exactly, or `kind` if there is none."""
     numbers = [one for one in values if type(one) in (int, float, Decimal)]
     types = set(map(type, numbers))
     choices = ("double",) if float in types else (FRACTION, "double") if Decimal in types else (kind, FRACTION)

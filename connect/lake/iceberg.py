@@ -44,7 +44,10 @@ T = TypeVar("T")
 
 
 def _limited(method: Callable[P, T]) -> Callable[P, T]:
-    """pyiceberg's requests have no timeout. A call that is given up may still commit, as any request without a response."""
+    """Decorate a function to run in a thread, and to raise StoreFailure after CALL_S.
+
+    pyiceberg's requests have no timeout. An abandoned call may still commit, like any request without a response.
+    """
 
     @functools.wraps(method)
     def called(*arguments: P.args, **named: P.kwargs) -> T:
@@ -66,7 +69,10 @@ def _limited(method: Callable[P, T]) -> Callable[P, T]:
 
 
 class IcebergLake:
-    """Without `uri`, the catalogue is a file of SQLite in the directory. Only `may_create` makes one."""
+    """A destination of Iceberg tables in one namespace of a catalog.
+
+    Without `uri`, the catalog is a SQLite file in the directory, which is created only with `may_create`.
+    """
 
     layout = PORTABLE
 
@@ -99,7 +105,7 @@ class IcebergLake:
 
 
 class IcebergTable:
-    """Implements `Table`."""
+    """The pair of Iceberg tables for a topic's rows and its rejected records. Implements `Table`."""
 
     _rows: Writer  # both from `recover` on
     _rejected: Writer
@@ -151,11 +157,14 @@ class IcebergTable:
             self._publish_rejected(state)
 
     def write_views(self, files: dict[str, bytes]) -> None:
-        """Not below the table's location, where other programs would delete them as orphans."""
+        """Store the view files beside the table. Below its location, other programs would delete them as orphans."""
         self._store.update(f"{self._namespace}/{self._name}.views", files)
 
     def maintain(self, maintenance: Maintenance) -> None:
-        """A call that was given up may still run. It keeps its old snapshot, so the catalog refuses it after the next commit."""
+        """Maintain both tables, and replace their writers after a failure.
+
+        An abandoned call may still run. It keeps its old snapshot, so the catalog refuses it after the next commit.
+        """
         try:
             _maintain((self._rows, self._rejected), maintenance)
         except StoreFailure:
@@ -163,7 +172,10 @@ class IcebergTable:
             raise
 
     def _publish_rejected(self, state: State) -> None:
-        """The second table also follows the first one to its layout."""
+        """Append the commit's staged rejected records to their table, unless it has them already.
+
+        First migrates that table to the layout of the main table if necessary.
+        """
         table = self._rejected.table
         is_behind = state.layout.is_portable and PLAIN.partition in table.schema().column_names
         if is_behind and not self._rejected.append(PORTABLE.of_rejected().empty_table(), dict, {}, renames(None)):
@@ -183,7 +195,10 @@ class IcebergTable:
         self._store.delete(key)
 
     def _append_rejected(self, records: pa.Table, number: int) -> None:
-        """After a rollback, records are rejected a second time. The offsets in ENDS show when that is possible."""
+        """Append the rejected records of commit `number`, without those that the table already has.
+
+        After a rollback, records are rejected a second time. The offsets in ENDS show when that is possible.
+        """
         table, partition = self._rejected.table, records.column_names[0]
         ends = json.loads(table.properties.get(ENDS, "{}"))
         spans = records.group_by(partition).aggregate([("_offset", "min"), ("_offset", "max")]).to_pylist()
@@ -198,12 +213,12 @@ class IcebergTable:
             raise Conflict
 
     def _delete_staged(self, state: State) -> None:
-        """Attempts at the last commit or an earlier one can no longer succeed."""
+        """Delete the staged files of attempts at the last commit or earlier ones, which can no longer succeed."""
         own = (name for name in self._store.names(self._staged) if self._rows.table.metadata.table_uuid.hex in name)
         self._store.delete_all(f"{self._staged}/{name}" for name in own if name[:12] <= f"{state.number:012}")
 
     def _open(self, name: str, schema: pa.Schema, owner: str) -> Writer:
-        """Creates the table if it is missing."""
+        """Return a writer for the table, which is created if it is missing. Raises LakeError if it has another owner."""
         identifier = (self._namespace, name)
         if not self._catalogue.table_exists(identifier):
             try:
@@ -228,7 +243,7 @@ def _maintain(writers: tuple[Writer, ...], maintenance: Maintenance) -> None:
 
 
 def _named(catalogue: str) -> tuple[str, dict[str, str]]:
-    """The name and the properties for a URL, a type such as `glue`, or a name in pyiceberg's configuration."""
+    """Return pyiceberg's catalog name and properties for a URL, a type such as `glue`, or a configured name."""
     scheme, is_url, _ = catalogue.partition("://")
     if is_url:
         return CATALOGUE, {"uri": catalogue, "type": {"http": "rest", "https": "rest", "thrift": "hive"}.get(scheme, "sql")}
@@ -238,6 +253,7 @@ def _named(catalogue: str) -> tuple[str, dict[str, str]]:
 
 
 def _own_catalogue(store: Store, *, may_create: bool) -> str:
+    """Return the URL of the SQLite catalog in the store's directory."""
     if "://" in store.url:
         raise LakeError("Iceberg tables in an object store need a catalog: name one with --catalog")
     path = Path(store.url, CATALOGUE_FILE)
@@ -250,6 +266,7 @@ def _own_catalogue(store: Store, *, may_create: bool) -> str:
 
 @contextmanager
 def _translated() -> Iterator[None]:
+    """Convert the errors of pyiceberg and its dependencies into StoreFailure or LakeError."""
     try:
         yield
     except (AdminError, Conflict, AssertionError):

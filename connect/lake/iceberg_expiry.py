@@ -25,12 +25,15 @@ EXPIRED_MAX = 200  # in one commit
 
 
 def may_delete(snapshots: Snapshots) -> bool:
-    """By Iceberg's convention, this property protects a table that shares its files."""
+    """Return whether `gc.enabled` allows deleting the table's files. It protects a table that shares its files."""
     return snapshots.table.properties.get("gc.enabled", "true").lower() == "true"
 
 
 def expire_snapshots(snapshots: Snapshots, keep: int) -> None:
-    """It waits until a tenth more than `keep` have gathered, because each expiry is a commit."""
+    """Remove snapshots older than the newest `keep`, and list their unused files for later deletion.
+
+    Waits until a tenth more than `keep` have gathered, because each expiry is a commit.
+    """
     table, now_ms = snapshots.table, int(time.time() * 1000)
     if len(table.snapshots()) <= keep + keep // 10 or len(old := _expired(table.metadata, keep, now_ms)) <= keep // 10:
         return
@@ -53,7 +56,10 @@ def delete_expired(snapshots: Snapshots) -> None:
 
 
 def delete_orphans(snapshots: Snapshots) -> None:
-    """Delete what failed commits of captures have left. Another program's files may belong to a commit in progress."""
+    """Delete the old files that failed commits of captures have left.
+
+    Another program's files may belong to a commit in progress.
+    """
     table, store = snapshots.table, snapshots.store
     old = store.older_than(key_of(store, table.location()) or "", ORPHAN_AGE_MS)
     if old:
@@ -66,17 +72,22 @@ def delete_orphans(snapshots: Snapshots) -> None:
 
 
 def _lists_folder(snapshots: Snapshots) -> str:
+    """Return the folder with the lists of files that await deletion."""
     return f"{key_of(snapshots.store, snapshots.table.location())}/expired"
 
 
 def _listed(snapshots: Snapshots, lists: Iterable[str]) -> set[str]:
+    """Return the keys in these lists of expired files, but only those below the table's location."""
     root = f"{key_of(snapshots.store, snapshots.table.location())}/"
     texts = ((snapshots.store.get(one) or b"").decode(errors="replace") for one in lists)
     return {key for text in texts for key in text.split("\n") if key.startswith(root)}
 
 
 def _expired(metadata: TableMetadata, keep: int, now_ms: int) -> list[Snapshot]:
-    """Tags, other branches and staged snapshots stay. Iceberg's retention settings can only keep more."""
+    """Return the snapshots that may expire, oldest first.
+
+    Tags, other branches and staged snapshots stay. Iceberg's retention settings can only keep more.
+    """
     main, properties = metadata.refs[MAIN_BRANCH], metadata.properties
     keep = max(keep, main.min_snapshots_to_keep or int(properties.get("history.expire.min-snapshots-to-keep", 0)))
     age_ms = main.max_snapshot_age_ms or int(properties.get("history.expire.max-snapshot-age-ms", 0))
@@ -90,7 +101,7 @@ def _expired(metadata: TableMetadata, keep: int, now_ms: int) -> list[Snapshot]:
 
 
 def _requirements(metadata: TableMetadata, expired: list[int]) -> list[update.TableRequirement]:
-    """The removal of a snapshot would also remove a new tag on it.
+    """Return the commit requirements that no tag or branch has changed: removing a snapshot also removes a new tag on it.
 
     The REST protocol cannot forbid new references. For all other catalogs, pyiceberg calls `validate` in this process.
     That call also trims the snapshot log as Iceberg's specification demands, which no update of pyiceberg does. Otherwise time
@@ -110,7 +121,7 @@ def _requirements(metadata: TableMetadata, expired: list[int]) -> list[update.Ta
 
 
 def _files_of(snapshots: Snapshots, chosen: Iterable[Snapshot]) -> set[str]:
-    """The keys of manifest lists, manifests, data files and delete files."""
+    """Return the keys of these snapshots' manifest lists, manifests, data files and delete files below the table's location."""
     lists = {one.manifest_list: snapshots.manifests(one) for one in chosen}
     manifests = {one.manifest_path: one for found in lists.values() for one in found}
     files = {file.location for one in manifests.values() for file in snapshots.files(one)}
@@ -118,6 +129,7 @@ def _files_of(snapshots: Snapshots, chosen: Iterable[Snapshot]) -> set[str]:
 
 
 def _is_own(snapshots: Snapshots, key: str) -> bool:
+    """Return whether a file belongs to this table, by the table's UUID in its name or in its metadata JSON."""
     metadata = snapshots.table.metadata
     if not (key.endswith(".metadata.json") and metadata.properties.get(DELETES_METADATA) == "true"):
         return key.rpartition("/")[2].startswith(f"{metadata.table_uuid.hex}-")

@@ -16,17 +16,23 @@ _opened = cache(Store)  # pyiceberg makes a FileIO for each table that it loads,
 
 
 def location_of(store: Store) -> str:
+    """Return the store's root as an Iceberg location: its URL, or `file:///...` for a directory."""
     return store.url if "://" in store.url else "file:///" + store.url.replace(os.sep, "/").removeprefix("/")
 
 
 def key_of(store: Store, location: str) -> str | None:
-    """None for a file outside the store. Java writes `file:/path` for `file:///path`, and Hadoop `s3a:` for `s3:`."""
+    """Return the store's key for an Iceberg location, or None if it is outside the store.
+
+    Java writes `file:/path` for `file:///path`, and Hadoop `s3a:` for `s3:`.
+    """
     if not location.startswith(root := f"{location_of(store)}/"):
         location = HADOOP_S3.sub("s3:", LOCAL.sub("file:///", location))
     return location.removeprefix(root) if location.startswith(root) else None
 
 
 class StoreFiles(FileIO):
+    """A pyiceberg FileIO that reads and writes through a `Store`."""
+
     def new_input(self, location: str) -> "_File":
         return _File(_opened(self.properties[URL]), location)
 
@@ -59,7 +65,10 @@ class _File(InputFile, OutputFile):
         return io.BytesIO(data)
 
     def create(self, overwrite: bool = False) -> OutputStream:
-        """Each name of Iceberg has a random part, so nothing is overwritten."""
+        """Return a stream that stores the file when it is closed.
+
+        Each name of Iceberg has a random part, so nothing is overwritten.
+        """
         return _Upload(self)
 
     def to_input_file(self) -> InputFile:
@@ -70,6 +79,8 @@ class _File(InputFile, OutputFile):
 
 
 class _Upload(io.BytesIO):
+    """An in-memory output stream that writes its content to the store when it is closed."""
+
     def __init__(self, file: _File) -> None:
         super().__init__()
         self._file = file
@@ -81,4 +92,4 @@ class _Upload(io.BytesIO):
             self._file.store.put(self._file.key, data)
 
     def __del__(self) -> None:
-        """A file that was not closed is incomplete, and is not stored."""
+        """Discard a file that was not closed, because it is incomplete."""

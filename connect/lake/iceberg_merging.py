@@ -25,7 +25,7 @@ FIELD_ID = b"PARQUET:field_id"
 
 
 def merge_files(snapshots: Snapshots, summary: Mapping[str, str]) -> None:
-    """At most one merge, so that the capture is not held up."""
+    """Merge one group of small data files into one file, if there is such a group. One merge per call keeps the capture going."""
     if not (chosen := _chosen(_without_deletes(snapshots))):
         return
     schema = snapshots.table.schema()
@@ -35,7 +35,10 @@ def merge_files(snapshots: Snapshots, summary: Mapping[str, str]) -> None:
 
 
 def rows_of(snapshots: Snapshots, file: LiveFile) -> Iterator[pa.RecordBatch]:
-    """In the table's present schema. Columns are found by their ids, because they may have been renamed or dropped."""
+    """Yield the rows of a data file, converted to the table's current schema.
+
+    Columns are found by their ids, because they may have been renamed or dropped.
+    """
     schema: Schema = snapshots.table.schema()
     with snapshots.table.io.new_input(file.location).open() as stream:
         parquet = pq.ParquetFile(pa.BufferReader(stream.read()), page_checksum_verification=True)
@@ -49,6 +52,7 @@ def rows_of(snapshots: Snapshots, file: LiveFile) -> Iterator[pa.RecordBatch]:
 
 
 def _renamed(kind: pa.DataType, names: Mapping[int, str]) -> pa.DataType:
+    """Return the Arrow type with its struct fields renamed by their Iceberg ids."""
     if pa.types.is_struct(kind):
         ids = [int(one.metadata[FIELD_ID]) for one in kind]
         return pa.struct(
@@ -62,7 +66,10 @@ def _renamed(kind: pa.DataType, names: Mapping[int, str]) -> pa.DataType:
 
 
 def _without_deletes(snapshots: Snapshots) -> list[LiveFile]:
-    """The small files that may be merged. A delete file concerns no data file with a higher sequence number."""
+    """Return the small data files that no delete file can affect.
+
+    A delete file affects no data file with a higher sequence number.
+    """
     manifests = snapshots.manifests(snapshots.table.current_snapshot())
     deletes = [file for one in manifests if one.content != ManifestContent.DATA for file in snapshots.files(one)]
     newest = max((one.sequence for one in deletes if one.target is None), default=-1)
@@ -78,6 +85,7 @@ def _without_deletes(snapshots: Snapshots) -> list[LiveFile]:
 
 
 def _chosen(files: Iterable[LiveFile]) -> list[LiveFile]:
+    """Return the files to merge: the oldest ones of the smallest size class that has at least FILES_MIN files."""
     by_digits = defaultdict(list)
     for file in sorted(files, key=lambda one: one.sequence):
         by_digits[len(str(file.size))].append(file)
@@ -88,6 +96,7 @@ def _chosen(files: Iterable[LiveFile]) -> list[LiveFile]:
 
 
 def _groups(batches: Iterable[pa.RecordBatch]) -> Iterator[pa.Table]:
+    """Combine record batches into row groups of about GROUP_BYTES."""
     group, size = [], 0
     for batch in batches:
         group.append(batch)

@@ -37,7 +37,10 @@ PATH_FIELD = 2_147_483_546  # the id of `file_path` in a file of position delete
 
 
 class LiveFile(NamedTuple):
-    """A data file or a delete file. `target` is the only data file that a delete file concerns, if that is known."""
+    """A data file or delete file that a snapshot uses.
+
+    `target` is the only data file that a delete file concerns, if that is known.
+    """
 
     location: str
     size: int
@@ -46,7 +49,10 @@ class LiveFile(NamedTuple):
 
 
 class Snapshots:
-    """One table, as of its last load or commit. Manifests never change, so their contents are cached."""
+    """Access to the snapshots and files of one Iceberg table, as of its last load or commit.
+
+    Manifests never change, so their contents are cached.
+    """
 
     def __init__(self, table: Table, store: Store) -> None:
         self.table, self.store = table, store
@@ -58,7 +64,7 @@ class Snapshots:
         return ".".join(self.table.name())
 
     def reload(self) -> None:
-        """Raises ValueError if another table has the name now."""
+        """Load the table's current metadata from the catalog. Raises ValueError if another table has the name now."""
         self.table.refresh()
 
     def manifests(self, snapshot: Snapshot | None) -> list[ManifestFile]:
@@ -72,21 +78,29 @@ class Snapshots:
         return self._files[manifest.manifest_path]
 
     def trim_cache(self, kept: Sequence[Snapshot]) -> None:
+        """Drop the cached manifests and file lists that the `kept` snapshots do not use."""
         ids = {one.snapshot_id for one in kept}
         self._manifests = {number: found for number, found in self._manifests.items() if number in ids}
         paths = {one.manifest_path for found in self._manifests.values() for one in found}
         self._files = {path: found for path, found in self._files.items() if path in paths}
 
     def own_key(self, location: str) -> str | None:
-        """The key of a file below the table's location. Other files may belong to other tables."""
+        """Return the store's key for a file below the table's location, and otherwise None.
+
+        Other files may belong to other tables.
+        """
         key = key_of(self.store, location)
         return key if key and key.startswith(f"{key_of(self.store, self.table.location())}/") else None
 
     def new_name(self, ending: str) -> str:
-        """Tables can share a location, after a rename for example. The name shows whose orphan a file is."""
+        """Return a unique file name that begins with the table's UUID.
+
+        Tables can share a location, after a rename for example, so the name shows which table an orphan file belongs to.
+        """
         return f"{self.table.metadata.table_uuid.hex}-{uuid.uuid4().hex}.{ending}"
 
     def write_data(self, parquet: bytes, schema: Schema) -> DataFile:
+        """Store Parquet bytes as a data file, and return its description for a manifest. Commits nothing."""
         if not self.table.spec().is_unpartitioned():
             raise LakeError(f"the table {self.name} is partitioned, and the sink cannot write to such a table")
         if self.table.format_version > 2:
@@ -113,7 +127,10 @@ class Snapshots:
         replaced: Collection[str] = (),
         others: Sequence[update.TableUpdate] = (),
     ) -> bool:
-        """Commit a snapshot and other updates, unless the table has another snapshot or schema by now."""
+        """Commit a snapshot that adds a file and drops the `replaced` ones, together with the `others` updates.
+
+        Returns False if the table has another snapshot or schema by now.
+        """
         metadata, parent = self.table.metadata, self.table.current_snapshot()
         number, sequence, changes = metadata.new_snapshot_id(), metadata.next_sequence_number(), SnapshotSummaryCollector()
         manifests = self._carried_over(number, schema, replaced, changes)
@@ -138,7 +155,10 @@ class Snapshots:
         return self._advance(Snapshot.model_validate(snapshot), [*self._schema_updates(schema), *others])
 
     def commit(self, updates: Sequence[update.TableUpdate], requirements: Sequence[update.TableRequirement]) -> bool:
-        """False if the catalog refuses. A request that was sent twice is refused and in effect, so its files must stay."""
+        """Send the updates to the catalog, and return False if it refuses them.
+
+        A request that was sent twice can be refused although it took effect, so its files must stay.
+        """
         table, before = self.table, self.table.metadata
         try:
             response = table.catalog.commit_table(table, tuple(requirements), tuple(updates))
@@ -151,6 +171,7 @@ class Snapshots:
         return True
 
     def _advance(self, snapshot: Snapshot, others: Sequence[update.TableUpdate]) -> bool:
+        """Commit the snapshot as the head of the main branch; return False if the branch or the schema has changed."""
         metadata = self.table.metadata
         branch: dict[str, Any] = main.model_dump() if (main := metadata.refs.get(MAIN_BRANCH)) else {"type": "branch"}
         moved = update.SetSnapshotRefUpdate.model_validate(
@@ -174,7 +195,10 @@ class Snapshots:
     def _carried_over(
         self, number: int, schema: Schema, replaced: Collection[str], changes: SnapshotSummaryCollector
     ) -> list[ManifestFile]:
-        """The manifests of the present files. Those with replaced files become one, and so do small ones if they are many."""
+        """Return the manifests that the new snapshot inherits.
+
+        Those with replaced files are merged into one, and so are small ones if there are many.
+        """
         live = [one for one in self.manifests(self.table.current_snapshot()) if one.has_added_files() or one.has_existing_files()]
         plain = list(filter(self.has_plain_data, live))
         if replaced:
@@ -195,6 +219,7 @@ class Snapshots:
         return [writer.to_manifest_file(), *(one for one in live if one not in chosen)]
 
     def has_plain_data(self, manifest: ManifestFile) -> bool:
+        """Return whether the manifest lists data files, not deletes, under the table's default partition spec."""
         return manifest.content == ManifestContent.DATA and manifest.partition_spec_id == self.table.metadata.default_spec_id
 
     def _new_manifest(self, number: int, schema: Schema) -> ManifestWriter:
@@ -202,11 +227,15 @@ class Snapshots:
         return write_manifest(self.table.format_version, self.table.spec(), schema, file, number, "deflate")
 
     def _new_metadata(self) -> str:
+        """Return a new location for a manifest or a manifest list."""
         return f"{self.table.location()}/metadata/{self.new_name('avro')}"
 
 
 def _without_bounds(parquet: bytes, schema: Schema) -> set[str | None]:
-    """The columns that lack bounds in a row group, as with a value above 4 KiB. pyiceberg would use those of the other groups."""
+    """Return the columns that lack bounds in a row group, as with a value above 4 KiB.
+
+    pyiceberg would use those of the other groups.
+    """
     footer, ids = pq.read_metadata(pa.BufferReader(parquet)), parquet_path_to_id_mapping(schema)
     groups = map(footer.row_group, range(footer.num_row_groups))
     chunks = (group.column(number) for group in groups for number in range(footer.num_columns))

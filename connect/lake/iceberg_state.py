@@ -16,16 +16,17 @@ SEQUENCE = "quorumlog.capture.sequence"  # the number of the last commit, and th
 
 
 def properties_of(state: State, table: Table) -> dict[str, str]:
-    """For the commit of the table's next snapshot."""
+    """Return the table properties that store the state, to be committed with the table's next snapshot."""
     return {STATE: state.text(), SEQUENCE: f"{state.number} {table.metadata.next_sequence_number()}"}
 
 
 def summary_of(state: State) -> dict[str, str]:
+    """Return the snapshot summary that stores the state, without its column types and staged files."""
     return {STATE: replace(state, kind=None, declared=None, staged={}).text()}
 
 
 def state_of(table: Table) -> State | None:
-    """The state that belongs to the rows of the present snapshot. Raises LakeError."""
+    """Return the capture state that matches the table's current snapshot, even after a rollback, or None. Raises LakeError."""
     if STATE not in table.properties:
         return None
     last = read_state(table.properties[STATE], place := f"the table {'.'.join(table.name())}")

@@ -27,6 +27,8 @@ EXPIRED_S, ORPHANS_S = 60.0, 86_400.0  # between two searches
 
 
 class Writer:
+    """The writer that appends rows to one Iceberg table, evolves its schema and maintains it."""
+
     def __init__(self, table: Table, store: Store) -> None:
         self.table, self.snapshots = table, Snapshots(table, store)
         self._fitting: tuple[int, pa.Schema] | None = None  # the id of a schema, and columns that it has
@@ -34,7 +36,7 @@ class Writer:
         self._deleted_at = self._searched_at = -math.inf
 
     def detached(self) -> "Writer":
-        """A writer of the same table that shares no state with this one."""
+        """Return a writer of the same table that shares no state with this one."""
         other = Writer(copy(self.table), self.snapshots.store)
         other._searched_at = self._searched_at
         return other
@@ -46,7 +48,10 @@ class Writer:
         summary: Mapping[str, str],
         renames: Mapping[str, str],
     ) -> bool:
-        """False if another writer was first. Before each attempt, `properties` returns those to set, or None to give up."""
+        """Commit the rows as a new snapshot, with retries; return False if another writer prevented that.
+
+        Before each attempt, `properties` returns those to set, or None to give up.
+        """
         self.snapshots.reload()  # another program may have expired the last snapshot of this writer
         written: tuple[Schema, DataFile | None] | None = None
         for _ in range(ATTEMPTS_MAX):
@@ -67,7 +72,7 @@ class Writer:
         return False
 
     def missing(self, rows: pa.Table, key: Sequence[str]) -> pa.Table:
-        """Those rows whose key is in no data file. It reads the whole table."""
+        """Return the rows whose `key` columns match no row in the table's data files. Reads the whole table."""
         snapshots, rest = self.snapshots, rows.select(key).append_column("index", pa.array(range(len(rows))))
         for manifest in filter(snapshots.has_plain_data, snapshots.manifests(self.table.current_snapshot())):
             for batch in (batch for file in snapshots.files(manifest) for batch in rows_of(snapshots, file)):
@@ -75,6 +80,7 @@ class Writer:
         return rows.take(rest["index"].sort())
 
     def maintain(self, maintenance: Maintenance) -> None:
+        """Expire snapshots, delete unused files and merge small ones, as configured, if anything was appended."""
         if not self._has_appended or (head := self.table.current_snapshot()) is None:
             return
         self._has_appended, by_default = False, self.table.properties.get(MAINTAINED) == "true"
@@ -93,7 +99,7 @@ class Writer:
             merge_files(self.snapshots, {STATE: state} if head.summary and (state := head.summary[STATE]) else {})
 
     def _schema_for(self, columns: pa.Schema, renames: Mapping[str, str]) -> Schema:
-        """The table's schema with these columns. The transaction only computes it."""
+        """Return the table's schema with these columns renamed and added. Commits nothing."""
         if self._fitting == (self.table.metadata.current_schema_id, columns):
             return self.table.schema()
         transaction = self.table.transaction()

@@ -9,7 +9,7 @@ from .sink import Progress
 
 
 def serve(host: str, port: int) -> Callable[[Progress], None]:
-    """Serves the metrics until the process ends. Returns what updates them. Raises OSError."""
+    """Serve the capture's metrics over HTTP until the process ends, and return the function that updates them. Raises OSError."""
     registry = CollectorRegistry()
     rows = Counter("quorumlog_lake_rows", "Rows that this process has committed.", registry=registry)
     rejected = Counter("quorumlog_lake_rejected_records", "Records that this process has rejected.", registry=registry)

@@ -13,7 +13,10 @@ POLLS_MAX = 12  # they also bridge the time of a commit
 def read_ahead(
     poll: Callable[[], Polled], prepare: Callable[[Polled], Prepared]
 ) -> Generator[tuple[Polled, Prepared], None, None]:
-    """Results and errors come in the order of the polls. Close the generator before the reader."""
+    """Yield each poll with its prepared form, while background threads poll and prepare the next ones.
+
+    Results and errors come in the order of the polls. Close the generator before the reader.
+    """
 
     def prepared(polled: Future[Polled]) -> tuple[Polled, Prepared]:
         return polled.result(), prepare(polled.result())

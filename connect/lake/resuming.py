@@ -12,7 +12,7 @@ from .state import State
 
 
 def topic_of(admin: Admin, name: str, state: State) -> Topic:
-    """The topic that has the name in the state. Raises LakeError if that does not exist."""
+    """Return the metadata of topic `name`. Raises LakeError if it does not exist, or if the state belongs to another topic."""
     if state.topic != name:
         raise LakeError(f"the table for topic {name!r} has the records of topic {state.topic!r}: use another place or namespace")
     try:
@@ -22,7 +22,10 @@ def topic_of(admin: Admin, name: str, state: State) -> Topic:
 
 
 def resumed(admin: Admin, topic: Topic, known: Sequence[StoredPosition]) -> list[StoredPosition]:
-    """Where each partition continues. Raises LakeError if the topic lacks records that were captured."""
+    """Return the position at which each partition continues, after checking the stored ones against the cluster.
+
+    Raises LakeError if the topic lacks records that were captured.
+    """
     positions = dict.fromkeys(range(len(topic.partitions)), StoredPosition(0))
     positions |= {number: one for number, one in enumerate(known) if one.offset or number in positions}
     try:
@@ -35,7 +38,7 @@ def resumed(admin: Admin, topic: Topic, known: Sequence[StoredPosition]) -> list
 
 
 def check_records(admin: Admin, topic: str, known: Mapping[int, Fingerprint]) -> None:
-    """Raises LakeError if the topic has other records in the places of these."""
+    """Raise LakeError if the topic no longer has the fingerprinted records at their offsets."""
     if numbers := replaced(admin, topic, known):
         raise LakeError(
             f"{topic}-{numbers[0]} no longer has the record that was read at offset {known[numbers[0]][0]}: the topic was "
@@ -44,7 +47,10 @@ def check_records(admin: Admin, topic: str, known: Mapping[int, Fingerprint]) ->
 
 
 def _remedy(topic: str, offsets: Mapping[int, int | None]) -> str:
-    """`offsets` has where the new records of each partition begin, if that is known."""
+    """Return the advice for an operator whose topic has lost captured records.
+
+    `offsets` has where the new records of each partition begin, if that is known.
+    """
     moves = " ".join(f"--to {number}={'OFFSET' if offset is None else offset}" for number, offset in offsets.items())
     return (
         "Capture the topic into another place, or keep the rows of the lost records and continue: "
@@ -53,10 +59,12 @@ def _remedy(topic: str, offsets: Mapping[int, int | None]) -> str:
 
 
 def deleted_text(topic: str, number: int, offset: int, start: int) -> str:
+    """Return the message for records that the cluster deleted before they were captured."""
     return f"{topic}-{number}: the cluster has deleted offsets {offset} to {start - 1} before they were captured"
 
 
 def lost_text(topic: str, number: int, offset: int, end: int) -> str:
+    """Return the message for a partition that has lost records that were already captured."""
     return (
         f"{topic}-{number} does not continue at offset {offset}; it ends at {end}. The cluster has lost or replaced records that "
         f"were captured. {_remedy(topic, {number: None})}"

@@ -31,8 +31,8 @@ from .resuming import check_records, deleted_text, lost_text, resumed, topic_of
 from .state import REJECTED, Lake, Maintenance, State, Table
 from .views import MIXED_FORMATS, mixes_formats, view_files
 
-CHECK_S = 5.0  # between two looks at the topics
-PATIENCE_S = 60.0  # of a capture that is to end; longer than a failover
+CHECK_S = 5.0  # between two checks of the topics' metadata
+PATIENCE_S = 60.0  # limit for a stall, and for failures with `until_current`; longer than a failover
 BATCHING = Batching(4_000, 4 << 20, wait_s=0.1, lingers=True)  # each poll becomes a record batch of Arrow
 SETTINGS = {
     "queued.max.messages.kbytes": 8 << 10,
@@ -44,6 +44,8 @@ SETTINGS = {
 
 @dataclass(frozen=True, slots=True)
 class Options:
+    """The settings of a capture: when it commits and stops, its declared columns, and its table maintenance."""
+
     commit_bytes: int = 64 << 20
     commit_s: float = 60.0
     columns: Kind = None
@@ -55,7 +57,10 @@ class Options:
 
 @dataclass(slots=True)
 class Progress:
-    """`rows` and `rejected` are what this process has committed. `read` and `left` count offsets."""
+    """The counters and the current problem of a running capture.
+
+    `rows` and `rejected` are what this process has committed. `read` and `left` count offsets.
+    """
 
     rows: int = 0
     rejected: int = 0
@@ -67,7 +72,7 @@ class Progress:
 
 @dataclass(slots=True)
 class _Work:
-    """One topic, from its last commit on."""
+    """The capture of one topic: its table, its last committed state, and the rows and positions read since then."""
 
     table: Table
     state: State
@@ -77,13 +82,17 @@ class _Work:
     lasts: dict[int, Fingerprint] = field(default_factory=dict)
 
     def advance(self, number: int, offset: int, last: Message | None) -> None:
+        """Move partition `number` to `offset`, and fingerprint its `last` record if it has no topic id or leader epoch."""
         self.positions[number] = self.positions[number].advanced(offset, last)
         if last is not None and lacks_history(self.positions[number]):
             self.lasts[number] = fingerprint_of(last)
             self.firsts.setdefault(number, self.lasts[number])
 
     def fingerprints(self) -> dict[int, Fingerprint]:
-        """One is kept until the partition has a later record with a history."""
+        """Return the fingerprints to store with the next commit.
+
+        A partition's fingerprint is kept until it has a later record with a topic id and a leader epoch.
+        """
         pairs = enumerate(zip(self.state.offsets, self.positions, strict=False))
         passed = {number for number, (offset, position) in pairs if position.offset > offset and not lacks_history(position)}
         return {number: one for number, one in self.state.fingerprints.items() if number not in passed} | self.lasts
@@ -94,11 +103,14 @@ class _Work:
 
 
 class _TopicChanged(Exception):
-    """A topic is gone, or has another id. Its uncommitted rows are dropped, and `_resume` decides about the rest."""
+    """The signal that a topic was deleted or has another id. Its uncommitted rows are dropped, and `_resume` handles the rest."""
 
 
 class Sink:
-    """For one run. `show` is called often, and `notify` with remarks for the operator."""
+    """One run of a capture, which copies the records of topics into the tables of a lake exactly once.
+
+    `show` is called often, and `notify` with remarks for the operator.
+    """
 
     def __init__(
         self,
@@ -121,7 +133,10 @@ class Sink:
         self._attempts: dict[str, tuple[State, State, str]] = {}
 
     def run(self, topics: Sequence[str]) -> Progress:
-        """Until it is stopped, or is current if the options say so. Raises AdminError."""
+        """Capture the topics until stopped or, with `until_current`, up to the end offsets that they had at the start.
+
+        Raises AdminError.
+        """
         for topic in topics:
             if topic.endswith(REJECTED):
                 raise LakeError(
@@ -148,7 +163,7 @@ class Sink:
                 self._stop.wait(pause_after(self._failures, first_s=0.5, max_s=15))
 
     def move(self, name: str, offsets: Mapping[int, int], *, validate_only: bool = False) -> dict[int, int]:
-        """Let partitions continue at these offsets of the present topic, and return their former ones. Raises AdminError.
+        """Store new offsets at which partitions continue, and return their former offsets. Raises AdminError.
 
         A table has one topic id, so all partitions that do not continue must be moved at once.
         """
@@ -177,6 +192,7 @@ class Sink:
         return {number: state.offsets[number] for number in offsets}
 
     def _resume(self, name: str) -> _Work:
+        """Recover a topic's table, check that the topic continues at the stored offsets, and return the work in progress."""
         table = self._lake.table(name)
         stored = table.recover()
         topic = self._admin.topics.describe(name) if stored is None else topic_of(self._admin, name, stored)
@@ -212,7 +228,7 @@ class Sink:
         return Batch(state.kind, self._decoder, state.layout, self._options.columns, state.declared)
 
     def _follow(self, works: dict[str, _Work]) -> bool:
-        """True at the end of the run, and false if the topics have changed."""
+        """Read and commit records; return True when the run ends, or False if the topics must be resumed again."""
         self._has_begun = True
         with (
             Reader(self._admin.servers, SETTINGS, needed=GAPLESS, batching=BATCHING) as reader,
@@ -268,11 +284,12 @@ class Sink:
             raise LakeError(f"{'; '.join(stops.values())}. Without --stop-at-mismatch, the sink rejects the record and continues")
 
     def _left(self, works: dict[str, _Work]) -> int:
+        """Return the number of unread offsets before the known ends of all partitions."""
         pairs = (pair for name, work in works.items() for pair in zip(self._ends[name], work.offsets, strict=False))
         return sum(max(0, end - offset) for end, offset in pairs)
 
     def _look_at(self, works: dict[str, _Work]) -> bool:
-        """Whether a topic has new partitions. Raises _TopicChanged."""
+        """Refresh the topics' end offsets, and return whether a topic has new partitions. Raises _TopicChanged."""
         for name, work in works.items():
             topic = self._same_topic(work)
             if len(topic.partitions) > len(work.positions):
@@ -285,7 +302,7 @@ class Sink:
         return False
 
     def _explain(self, gap: Gap, work: _Work) -> None:
-        """Raise the cause of a gap. If its records were deleted, it returns: `_resume` decides about that."""
+        """Raise the error that explains a gap in the offsets. Returns if the records were deleted, which `_resume` handles."""
         name, number = gap.partition
         if gap.is_unknown:
             raise Unavailable(f"a node does not know {name}-{number}")
@@ -296,13 +313,17 @@ class Sink:
             raise LakeError(lost_text(name, number, gap.offset, lost.end)) from None
 
     def _same_topic(self, work: _Work) -> Topic:
+        """Return the topic's current metadata. Raises _TopicChanged if it was deleted or recreated."""
         try:
             return same_topic(self._admin, work.state.topic, UUID(work.positions[0].topic_id))
         except NotFound:
             raise _TopicChanged from None
 
     def _commit_all(self, works: dict[str, _Work]) -> None:
-        """A conflict in one table does not keep the others from their commits."""
+        """Commit and maintain each table whose offsets have advanced.
+
+        A conflict in one table does not keep the others from their commits.
+        """
         conflict = None
         for work in works.values():
             try:
@@ -320,6 +341,7 @@ class Sink:
             raise conflict
 
     def _commit(self, work: _Work) -> None:
+        """Verify that the topic is still the same, then commit its pending rows with their offsets, and start a new batch."""
         old, (rows, rejected) = work.state, work.batch.tables()
         self._same_topic(work)  # after the records were read: the consumer knows a topic only by its name
         check_records(self._admin, old.topic, work.firsts | old.fingerprints)
@@ -349,7 +371,7 @@ class Sink:
             self._notify(f"{state.topic}: queries of the current state fail, because {MIXED_FORMATS}")
 
     def _count(self, stored: State) -> None:
-        """Report the last attempt at a commit if it has made this state, also if its response was lost."""
+        """Add the last attempted commit to the progress if it produced the `stored` state, even if its response was lost."""
         old, new, reason = self._attempts.pop(stored.topic, (stored, None, ""))
         if new != replace(stored, staged={}):
             return
@@ -370,7 +392,7 @@ class Sink:
 
 
 def _has_learned(old: StoredPosition, new: StoredPosition) -> bool:
-    """Whether a resumed position must be stored at once: it has its first epoch, or an earlier offset."""
+    """Return whether a resumed position must be stored at once: it has its first epoch, or an earlier offset."""
     return old.epoch == NO_EPOCH != new.epoch or new.offset < old.offset
 
 
@@ -383,6 +405,7 @@ def _spans(works: dict[str, _Work]) -> dict[TopicPartition, Span]:
 
 
 def _prepared(works: dict[str, _Work], polled: Polled) -> dict[str, Prepared]:
+    """Group the records of a poll by topic, and prepare each group for its batch."""
     by_topic = {name: polled.records if len(works) == 1 else [] for name in works}
     for record in polled.records if len(works) > 1 else ():
         by_topic[record.topic() or ""].append(record)
@@ -390,8 +413,10 @@ def _prepared(works: dict[str, _Work], polled: Polled) -> dict[str, Prepared]:
 
 
 def _total(works: dict[str, _Work]) -> int:
+    """Return the sum of the current offsets of all partitions."""
     return sum(sum(work.offsets) for work in works.values())
 
 
 def _may_pass(error: AdminError) -> bool:
+    """Return whether the error is retriable; for a partial failure, whether all its errors are."""
     return all(one.is_retriable for one in error.errors.values()) if isinstance(error, PartialFailure) else error.is_retriable

@@ -24,7 +24,9 @@ REJECTED = "__rejected"  # ends the name of the second table
 
 @dataclass(frozen=True, slots=True)
 class State:
-    """`offsets` has the next offset of each partition, and `epochs` the leader epoch before it, or -1.
+    """The checkpoint that each commit stores with its rows: offsets, column types and counters.
+
+    `offsets` has the next offset of each partition, and `epochs` the leader epoch before it, or -1.
 
     `number` counts the commits from one. `staged` names the files that this commit has yet to publish, by table.
     `lasts` has a leader epoch and an offset for each partition whose last record is followed by markers, and else nothing.
@@ -50,7 +52,7 @@ class State:
     declared: Kind = None
 
     def check_offsets(self) -> None:
-        """Raises LakeError."""
+        """Raise LakeError if the offsets are unknown because the table was rolled back."""
         if self.is_in_doubt:
             moves = " ".join(f"--to {number}=OFFSET" for number in range(len(self.offsets)))
             raise LakeError(
@@ -59,7 +61,7 @@ class State:
             )
 
     def positions(self) -> list[StoredPosition]:
-        """A topic without an id may get one when its cluster is upgraded."""
+        """Return the stored position of each partition. A topic without an id may get one when its cluster is upgraded."""
         topic_id = "" if UUID(self.topic_id) == NO_TOPIC_ID else UUID(self.topic_id).hex
         lasts = dict(enumerate(self.lasts))
         return [
@@ -68,6 +70,7 @@ class State:
         ]
 
     def at(self, positions: Sequence[StoredPosition]) -> Self:
+        """Return a copy of the state with the topic id, offsets and epochs of these positions."""
         return replace(
             self,
             topic_id=str(UUID(positions[0].topic_id)),
@@ -77,7 +80,10 @@ class State:
         )
 
     def text(self) -> str:
-        """Earlier versions refuse a state with more fields, but ignore those beside it."""
+        """Serialize the state as JSON with checksums.
+
+        Newer fields go beside `state`, where earlier versions ignore them; they would refuse them inside it.
+        """
         content = {name: getattr(self, name) for name in FIELDS}
         prints = [[number, *one] for number, one in self.fingerprints.items()]
         beside = {"lasts": self.lasts, "fingerprints": prints, "declared": self.declared}
@@ -86,7 +92,7 @@ class State:
 
 
 def read_state(text: str | bytes, place: str) -> State:
-    """Raises LakeError."""
+    """Parse a stored state, and verify its checksums. `place` names its location in error messages. Raises LakeError."""
     try:
         found = json.loads(text)
         if (layout := next((one for one, number in FORMATS.items() if number == found["format"]), None)) is None:
@@ -101,10 +107,12 @@ def read_state(text: str | bytes, place: str) -> State:
 
 
 def table_name(topic: str) -> str:
+    """Return a topic's name as a table name: in lower case, with `_` for dots and hyphens."""
     return re.sub(r"[.-]", "_", topic).lower()
 
 
 def _checked(content: Any, crc: int) -> Any:
+    """Return the content if it has this checksum, and otherwise raise ValueError."""
     if _crc(content) != crc:
         raise ValueError("wrong checksum")
     return content
@@ -116,7 +124,10 @@ def _crc(content: object) -> int:
 
 @dataclass(frozen=True, slots=True)
 class Maintenance:
-    """None means yes, unless an earlier version of quorumlog has created the table."""
+    """The options for merging small files and expiring snapshots.
+
+    None means yes, unless an earlier version of quorumlog created the table.
+    """
 
     merges: bool | None = None
     expires: bool | None = None
@@ -124,28 +135,36 @@ class Maintenance:
 
 
 class Table(Protocol):
-    """The rows of one topic, and its rejected records. Each method raises LakeError or StoreFailure."""
+    """The destination of one topic, which stores its rows and its rejected records.
+
+    Each method raises LakeError or StoreFailure.
+    """
 
     def read(self) -> State | None:
-        """The last commit, if there is one. Changes nothing."""
+        """Return the state of the last commit, or None if there is none. Changes nothing."""
 
     def recover(self) -> State | None:
-        """The same for a writer: it also completes a commit that was interrupted."""
+        """Prepare the table for writing, complete an interrupted commit, and return the state of the last commit, if any."""
 
     def commit(self, state: State, rows: pa.Table, rejected: pa.Table) -> None:
-        """Raises Conflict unless `state` directly follows the last commit."""
+        """Store the rows, the rejected records and the state atomically.
+
+        Raises Conflict unless `state` directly follows the last commit.
+        """
 
     def write_views(self, files: dict[str, bytes]) -> None:
         """Store these files beside the table."""
 
     def maintain(self, maintenance: Maintenance) -> None:
-        """A limited amount of work, after a commit."""
+        """Do a limited amount of file merging and snapshot expiry. Called after a commit."""
 
 
 class Lake(Protocol):
+    """A destination with one table for each captured topic."""
+
     layout: Layout  # of new tables
 
     def table(self, topic: str) -> Table: ...
 
     def topics(self) -> list[str]:
-        """Those that have a table."""
+        """Return the names of the topics that have a table."""

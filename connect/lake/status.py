@@ -10,7 +10,10 @@ from .state import State
 
 @dataclass(frozen=True, slots=True)
 class Status:
-    """`lag` counts offsets up to the last stable one. `skipped` counts those that were deleted before they were captured."""
+    """The counters of one topic's table, and its lag behind the topic.
+
+    `lag` counts offsets up to the last stable one. `skipped` counts those that were deleted before they were captured.
+    """
 
     topic: str
     rows: int
@@ -24,6 +27,7 @@ class Status:
 
 
 def status_of(admin: Admin, state: State) -> Status:
+    """Compare a table's state with its topic, and return its lag and any problem that would stop a capture."""
     lag, problem = None, None
     try:
         topic = topic_of(admin, state.topic, state)
