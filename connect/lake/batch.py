@@ -69,7 +69,9 @@ class Batch:
     def __init__(
         self, kind: Kind, decoder: FieldDecoder, layout: Layout = PLAIN, wanted: Kind = None, earlier: Kind = None
     ) -> None:
-        self._decoder, self._layout, self._wanted = decoder, layout, layout.storable(wanted)
+        self._decoder = decoder
+        self._layout = layout
+        self._wanted = layout.storable(wanted)
         self.kind = self._fixed = merged(kind, overridden(kind, self._wanted))
         self.declared = merged(self._wanted, earlier)
         self.size = 0
@@ -79,23 +81,29 @@ class Batch:
 
     def prepare(self, messages: Sequence[Message]) -> Prepared:
         """Convert messages to Arrow as far as the fast path allows, for `add`. Changes nothing, so another thread may call it."""
-        kind, headers, count = self.kind, all_headers_or_marks(messages), len(messages)
-        has_schema_header = any(one is UNREADABLE or not SCHEMA_HEADERS.isdisjoint(dict(one)) for one in filter(None, headers))
+        kind = self.kind
+        headers = all_headers_or_marks(messages)
+        count = len(messages)
+        has_schema_header = any(
+            record_headers is UNREADABLE or not SCHEMA_HEADERS.isdisjoint(dict(record_headers))
+            for record_headers in filter(None, headers)
+        )
         if not messages or has_schema_header or self._decoder.is_raw:
             return Prepared(messages, headers)
-        times, keys = _times(messages), _keys(messages)
+        times = _times(messages)
+        keys = _keys(messages)
         if max(times) > TIME_MAX_MS or _may_decode(keys):
             return Prepared(messages, headers)
-        own = [
+        metadata = [
             *_places(messages),
-            _moments(times),
+            _timestamp_array(times),
             keys,
             _headers(headers),
             pa.nulls(count, pa.string()),
             pa.repeat(False, count),
         ]
         columns = flat_columns(kind, list(map(Message.value, messages)))
-        return Prepared(messages, headers, pa.record_batch(own, schema=OF_RECORD), columns, kind)
+        return Prepared(messages, headers, pa.record_batch(metadata, schema=OF_RECORD), columns, kind)
 
     def add(self, records: Prepared) -> None:
         """Add each record as a row, or as a rejected record if it does not fit. Raises AdminError."""
@@ -104,18 +112,22 @@ class Batch:
 
     def add_until_mismatch(self, records: Prepared) -> tuple[int, str] | None:
         """Add the records before the first one that does not fit, and return its index and the reason. Raises AdminError."""
-        messages, before = records.messages, (self.kind, self.size, list(self._parts))
+        messages = records.messages
+        before = (self.kind, self.size, list(self._parts))
         self._add(records)
-        if not (reasons := {id(message): reason for message, _, reason in self._mismatches}):
+        reasons = {id(message): reason for message, _, reason in self._mismatches}
+        if not reasons:
             return None
         self.kind, self.size, self._parts = before
         self._mismatches.clear()
-        index = next(index for index, one in enumerate(messages) if id(one) in reasons)
+        index = next(index for index, message in enumerate(messages) if id(message) in reasons)
         return self.add_until_mismatch(self.prepare(messages[:index])) or (index, reasons[id(messages[index])])
 
     def tables(self) -> tuple[pa.Table, pa.Table]:
         """Return the pending rows and the rejected records as two Arrow tables."""
-        schema, fields, parts = self._layout.of_rows(self.kind), type_of(self.kind), []
+        schema = self._layout.of_rows(self.kind)
+        fields = type_of(self.kind)
+        parts = []
         for own, values in self._parts:
             nulls = pa.nulls(len(own), fields)  # its fields share one buffer
             columns = [values[name] if name in values else nulls.field(index) for index, name in enumerate(fields_of(self.kind))]
@@ -157,16 +169,22 @@ class Batch:
         try:
             columns = self._fit(records)
         except Mismatch:
-            fitting = self._sift(records)
+            fitting = self._fitting_records(records)
             # Records that fit one by one may need too much memory together.
             half = len(fitting) // 2 if len(fitting) == len(records) else 0
             self._add_decoded(fitting[:half])
             self._add_decoded(fitting[half:])
             return
         messages, headers, values, _ = zip(*records, strict=True)
-        last = [one.schema for one in values], [one.value() is None for one in messages]
-        own = [*_places(messages), _moments(_times(messages)), _keys(messages), _headers(headers), *last]
-        self._keep(pa.record_batch(own, schema=OF_RECORD), columns)
+        schemas_and_tombstones = [value.schema for value in values], [message.value() is None for message in messages]
+        metadata = [
+            *_places(messages),
+            _timestamp_array(_times(messages)),
+            _keys(messages),
+            _headers(headers),
+            *schemas_and_tombstones,
+        ]
+        self._keep(pa.record_batch(metadata, schema=OF_RECORD), columns)
 
     def _decoded(self, message: Message, headers: Any) -> _Record | None:
         """Decode a message's value and key. If that fails, record the mismatch and return None."""
@@ -180,7 +198,8 @@ class Batch:
         except Mismatch as error:
             self._mismatches.append((message, None if headers is UNREADABLE else headers, str(error)))
             return None
-        expects_schema, uses_registry = KEY_SCHEMA in fields_of(self.kind), value.schema is not None
+        expects_schema = KEY_SCHEMA in fields_of(self.kind)
+        uses_registry = value.schema is not None
         key = self._decoder.decode_key(message.key(), headers, topic, expects_schema=expects_schema, uses_registry=uses_registry)
         if key is None:
             return _Record(message, headers, value)
@@ -191,7 +210,7 @@ class Batch:
     def _fit(self, records: Sequence[_Record]) -> list[pa.Array]:
         """Return the arrays for the records, and add the columns that their schemas and values need. Raises Mismatch."""
         kind = self.kind
-        for record in {(id(one.value.kind), id(one.key_kind)): one for one in records}.values():
+        for record in {(id(record.value.kind), id(record.key_kind)): record for record in records}.values():
             of_schemas = merged(record.value.kind, of_fields({KEY_FIELDS: record.key_kind}))
             kind = merged(kind, overridden(self._layout.storable(of_schemas), self._wanted))
         return self._columns(kind, [record.value.fields for record in records])
@@ -208,23 +227,26 @@ class Batch:
 
     def _widen(self, kind: Kind) -> None:
         """Convert the pending rows to the wider `kind`. Raises ValueError, without any change, if a number would be rounded."""
-        old, new = fields_of(self.kind), fields_of(kind)
+        old = fields_of(self.kind)
+        new = fields_of(kind)
         if changed := {name for name in old if old[name] != new[name]}:
             self._parts = [
-                _Part(own, values | {one: widened(values[one], old=old[one], new=new[one]) for one in changed & values.keys()})
+                _Part(
+                    own, values | {name: widened(values[name], old=old[name], new=new[name]) for name in changed & values.keys()}
+                )
                 for own, values in self._parts
             ]
         self.kind = kind
 
-    def _sift(self, records: Sequence[_Record]) -> list[_Record]:
+    def _fitting_records(self, records: Sequence[_Record]) -> list[_Record]:
         """Return the records that fit, and record the others as mismatches. Bisects the records to isolate each mismatch."""
         try:
             self._fit(records)
         except Mismatch as error:
             if len(records) > 1:
-                return self._sift(records[: len(records) // 2]) + self._sift(records[len(records) // 2 :])
+                return self._fitting_records(records[: len(records) // 2]) + self._fitting_records(records[len(records) // 2 :])
             if isinstance(error, TooLarge) and REST not in records[0].value.fields:
-                return self._sift([self._with_smaller_key(records[0]) or self._with_rest(records[0])])
+                return self._fitting_records([self._with_smaller_key(records[0]) or self._with_rest(records[0])])
             self._mismatches.append((records[0].message, records[0].headers, str(error)))
             return []
         return list(records)
@@ -235,7 +257,8 @@ class Batch:
         Returns None if there is no decoded key, or the table has room for its columns.
         """
         fields = dict(record.value.fields)
-        if not (key := {name: fields.pop(name) for name in OF_KEY if name in fields}):
+        key = {name: fields.pop(name) for name in OF_KEY if name in fields}
+        if not key:
             return None
         with suppress(Mismatch):
             self._fit([record._replace(value=Decoded(key))])
@@ -260,7 +283,7 @@ class Batch:
     def _keep(self, part: pa.RecordBatch, columns: list[pa.Array]) -> None:
         """Append rows to the batch, given their metadata columns and the arrays of their fields."""
         self._parts.append(_Part(part, dict(zip(fields_of(self.kind), columns, strict=True))))
-        self.size += PART_BYTES + part.nbytes + sum(one.nbytes for one in columns)
+        self.size += PART_BYTES + part.nbytes + sum(column.nbytes for column in columns)
 
     def _keep_mismatches(self) -> None:
         """Turn the recorded mismatches into rows of the table of rejected records."""
@@ -268,7 +291,7 @@ class Batch:
             return
         messages, headers, reasons = zip(*self._mismatches, strict=True)
         contents = _keys(messages), _headers(headers), list(map(Message.value, messages))
-        texts = [one.encode(errors="backslashreplace").decode() for one in reasons]
+        texts = [reason.encode(errors="backslashreplace").decode() for reason in reasons]
         self._rejected.append(pa.record_batch([*_places(messages), _times(messages), *contents, texts], schema=OF_REJECTED))
         self.size += PART_BYTES + self._rejected[-1].nbytes
         self._mismatches.clear()
@@ -284,10 +307,10 @@ def _fitted(
             return kind, columns_of(kind, values)
         check_width(kind := grown(kind, values, fixed=fixed, wanted=wanted))
         if declared:
-            values = [with_numbers(kind, one, declared) for one in values]
+            values = [with_numbers(kind, value, declared) for value in values]
         with suppress(Mismatch):
             return kind, columns_of(kind, values)
-        values = [spread(kind, one, wanted) for one in values]
+        values = [spread(kind, value, wanted) for value in values]
         check_width(kind := grown(kind, values, fixed=kind, wanted=wanted))
         return kind, columns_of(kind, values)
     except RecursionError:
@@ -301,7 +324,7 @@ def _keys(messages: Sequence[Message]) -> pa.Array:
 def _may_decode(keys: pa.Array) -> bool:
     """Return whether any key may be JSON or begin with a schema id. A fast search for single bytes rules out plain text."""
     text = keys.buffers()[2].to_pybytes()
-    return any(one in text for one in b"{\0\1") and pc.match_substring_regex(keys, DECODABLE_KEY).true_count > 0
+    return any(byte in text for byte in b"{\0\1") and pc.match_substring_regex(keys, DECODABLE_KEY).true_count > 0
 
 
 def _places(messages: Sequence[Message]) -> tuple[list[Any], list[Any]]:
@@ -312,7 +335,7 @@ def _places(messages: Sequence[Message]) -> tuple[list[Any], list[Any]]:
 def _headers(headers: Sequence[Any]) -> pa.Array:
     kind = OF_RECORD.field("_headers").type
     if any(headers):
-        return pa.array([one or () for one in headers], kind)
+        return pa.array([record_headers or () for record_headers in headers], kind)
     return pa.ListArray.from_arrays(pa.repeat(pa.scalar(0, pa.int32()), len(headers) + 1), pa.array([], kind.value_type))
 
 
@@ -323,11 +346,16 @@ def _times(messages: Sequence[Message]) -> list[int]:
     """
     times = list(map(itemgetter(1), map(Message.timestamp, messages)))
     if not all(times):
-        times = [-1 if form == TIMESTAMP_NOT_AVAILABLE else one for form, one in map(Message.timestamp, messages)]
+        times = [
+            -1 if timestamp_type == TIMESTAMP_NOT_AVAILABLE else time_ms
+            for timestamp_type, time_ms in map(Message.timestamp, messages)
+        ]
     return times
 
 
-def _moments(times: list[int]) -> pa.Array:
+def _timestamp_array(times: list[int]) -> pa.Array:
     """Convert milliseconds to the array of the timestamp column, with null for negative values."""
-    moments = pa.array(times if min(times) >= 0 else [one if one >= 0 else None for one in times], pa.timestamp("ms", "UTC"))
-    return moments.cast(OF_RECORD.field("_timestamp").type)
+    timestamps = pa.array(
+        times if min(times) >= 0 else [time_ms if time_ms >= 0 else None for time_ms in times], pa.timestamp("ms", "UTC")
+    )
+    return timestamps.cast(OF_RECORD.field("_timestamp").type)

@@ -64,32 +64,33 @@ def grown(kind: Kind, values: Sequence[Any], *, fixed: Kind, wanted: Kind, depth
     if depth > DEPTH_MAX:
         raise TooLarge
     if kind is None and fields_of(wanted):
-        values = [one for one in values if type(one) in (dict, list)]
-    values = [one for one in values if one is not None]
+        values = [value for value in values if type(value) in (dict, list)]
+    values = [value for value in values if value is not None]
     if not values:
         return kind
-    first = next((one for one in values if one not in ([], {})), values[0])
+    first = next((value for value in values if value not in ([], {})), values[0])
     if kind is None and type(first) not in (dict, list):
         kind = _kind_of(first)
     if isinstance(kind, str):
         return _wide_enough(kind, values) if kind in ("long", FRACTION) and fixed is None else kind
     form = next(iter(kind)) if kind else "list" if type(first) is list else "fields"
-    values = [one for one in values if type(one) is (list if form == "list" else dict)]
+    values = [value for value in values if type(value) is (list if form == "list" else dict)]
     if form != "fields":
         items = list(chain.from_iterable(values if form == "list" else map(dict.values, values)))
         fixed_item = fixed.get(form) if isinstance(fixed, dict) else None
         return of_items(form, grown(kind and kind[form], items, fixed=fixed_item, wanted=wanted, depth=depth + 1))
-    fields, declared = dict(fields_of(kind)), own_columns(wanted)
+    fields = dict(fields_of(kind))
+    declared = own_columns(wanted)
     names = dict.fromkeys(chain(fields, declared, *values))
     if len(names.keys() - OF_KEY) > max(COLUMNS_MAX, len(fields)):
         raise TooLarge
     check_cells(len(values), len(names))
     for name in names:
-        given = declared.get(name) or _sibling_kind(name, fields)
+        preset = declared.get(name) or _sibling_kind(name, fields)
         fields[name] = grown(
-            fields.get(name) or given,
-            [one.get(name) for one in values],
-            fixed=given or fields_of(fixed).get(name),
+            fields.get(name) or preset,
+            [value.get(name) for value in values],
+            fixed=preset or fields_of(fixed).get(name),
             wanted=fields_of(wanted).get(name),
             depth=depth + 1,
         )
@@ -105,11 +106,13 @@ def with_numbers(kind: Kind, value: Any, declared: Kind) -> Any:
             return number if fits(kind, number := Decimal(value)) else value
         case {"fields": dict(fields)}, dict():
             pairs = fields_of(declared).items()
-            return value | {name: with_numbers(fields.get(name), value[name], one) for name, one in pairs if name in value}
+            return value | {
+                name: with_numbers(fields.get(name), value[name], declaration) for name, declaration in pairs if name in value
+            }
         case {"list": item}, list() if isinstance(declared, dict):
-            return [with_numbers(item, one, declared.get("list", declared)) for one in value]
+            return [with_numbers(item, element, declared.get("list", declared)) for element in value]
         case {"map": item}, dict():
-            return {key: with_numbers(item, one, declared) for key, one in value.items()}
+            return {key: with_numbers(item, element, declared) for key, element in value.items()}
     return value
 
 
@@ -120,24 +123,27 @@ def spread(kind: Kind, record: dict[str, Any], wanted: Kind) -> dict[str, Any]:
 
     Raises Mismatch.
     """
-    fields, declarations, found = fields_of(kind), fields_of(wanted), {}
+    fields = fields_of(kind)
+    declarations = fields_of(wanted)
+    result = {}
     for name, value in record.items():
-        column, declaration = fields.get(name), declarations.get(name)
+        column = fields.get(name)
+        declaration = declarations.get(name)
         try:
-            found[name] = _placed(column, value, declaration)
+            result[name] = _placed(column, value, declaration)
         except _Unfit:
             is_declared = declaration is not None and not fields_of(declaration)
             parts = _with_nanoseconds(name, column, value) or ({name: value} if is_declared else _beside(name, column, value))
             if taken := parts.keys() & record.keys() - {name}:
                 raise Mismatch(f"the field {name!r} needs the column of the field {min(taken)!r}") from None
-            found |= parts
-    return found
+            result |= parts
+    return result
 
 
 def siblings(kind: Kind) -> set[tuple[str, str]]:
     """Return the path and the type suffix for each sibling column, such as ("price", "decimal")."""
     names = (path.rpartition(OWN) for path, _ in leaves(kind))
-    return {(field.replace(OWN, "_"), end) for field, mark, end in names if mark and end in SIBLINGS}
+    return {(field.replace(OWN, "_"), suffix) for field, separator, suffix in names if separator and suffix in SIBLINGS}
 
 
 class _Unfit(Exception):
@@ -152,9 +158,9 @@ def _placed(kind: Kind, value: Any, wanted: Kind = None) -> Any:
         case {"fields": _}, dict():
             return spread(kind, value, wanted)
         case {"list": item}, list():
-            return [_placed(item, one, wanted) for one in value]
+            return [_placed(item, element, wanted) for element in value]
         case {"map": item}, dict():
-            return {_placed("string", key): _placed(item, one, wanted) for key, one in value.items()}
+            return {_placed("string", key): _placed(item, element, wanted) for key, element in value.items()}
     raise _Unfit
 
 
@@ -163,11 +169,11 @@ def _beside(name: str, column: Kind, value: Any) -> dict[str, Any]:
 
     A branch of an Avro union also stays in the column that it had before the union grew.
     """
-    found = {name + OWN + _kind_of(value).partition("(")[0]: value}
+    fields = {name + OWN + _kind_of(value).partition("(")[0]: value}
     with suppress(_Unfit):
         if type(value) is tuple and _placed(column, value[1]) == value[1]:
-            found[name] = value[1]
-    return found
+            fields[name] = value[1]
+    return fields
 
 
 def _with_nanoseconds(name: str, column: Kind, value: Any) -> dict[str, Any] | None:
@@ -176,8 +182,8 @@ def _with_nanoseconds(name: str, column: Kind, value: Any) -> dict[str, Any] | N
     Both have the shape of the value. Returns None if the value is no such timestamp.
     """
     try:
-        moments, rests = _split(column, value)
-        return {name: _placed(column, moments), f"{name}{' ' if column in MOMENTS else OWN}nanos": rests}
+        timestamps, nanoseconds = _split(column, value)
+        return {name: _placed(column, timestamps), f"{name}{' ' if column in MOMENTS else OWN}nanos": nanoseconds}
     except _Unfit:
         return None
 
@@ -186,11 +192,11 @@ def _split(kind: Kind, value: Any) -> tuple[Any, Any]:
     """Return the value with its timestamps truncated to microseconds, and the removed nanoseconds in the same shape."""
     match kind, value:
         case {"list": item}, list():
-            pairs = [_split(item, one) for one in value]
-            return [moment for moment, _ in pairs], [rest for _, rest in pairs]
+            pairs = [_split(item, element) for element in value]
+            return [timestamp for timestamp, _ in pairs], [rest for _, rest in pairs]
         case {"map": item}, dict():
-            moments, rests = _split({"list": item}, list(value.values()))
-            return dict(zip(value, moments, strict=True)), dict(zip(value, rests, strict=True))
+            timestamps, nanoseconds = _split({"list": item}, list(value.values()))
+            return dict(zip(value, timestamps, strict=True)), dict(zip(value, nanoseconds, strict=True))
         case _, str() if kind in MOMENTS and (parts := NANOSECONDS.fullmatch(value)):
             return parts[1] + (parts[3] or ""), int(parts[2].ljust(3, "0"))
     return value, None
@@ -198,20 +204,20 @@ def _split(kind: Kind, value: Any) -> tuple[Any, Any]:
 
 def _sibling_kind(name: str, fields: dict[str, Kind]) -> Kind:
     """Return the kind that a sibling field's name implies, or None for an ordinary field."""
-    field, mark, end = name.rpartition(OWN)
-    if not mark:
+    field, separator, suffix = name.rpartition(OWN)
+    if not separator:
         return None
-    return retyped(fields.get(field), dict.fromkeys(MOMENTS, "long")) if end == "nanos" else SIBLINGS.get(end)
+    return retyped(fields.get(field), dict.fromkeys(MOMENTS, "long")) if suffix == "nanos" else SIBLINGS.get(suffix)
 
 
 def _kind_of(value: Any) -> str:
     """Return the first scalar type that holds the value exactly, or "json"."""
-    return next((one for one in CHOICES.get(type(value), ()) if fits(one, value)), "json")
+    return next((kind for kind in CHOICES.get(type(value), ()) if fits(kind, value)), "json")
 
 
 def _wide_enough(kind: str, values: Sequence[Any]) -> str:
     """Return the narrowest numeric type that holds all the numbers exactly, or `kind` if there is none."""
-    numbers = [one for one in values if type(one) in (int, float, Decimal)]
+    numbers = [value for value in values if type(value) in (int, float, Decimal)]
     types = set(map(type, numbers))
     choices = ("double",) if float in types else (FRACTION, "double") if Decimal in types else (kind, FRACTION)
-    return next((choice for choice in choices if all(fits(choice, one) for one in numbers)), kind)
+    return next((choice for choice in choices if all(fits(choice, number) for number in numbers)), kind)

@@ -43,7 +43,7 @@ P = ParamSpec("P")
 T = TypeVar("T")
 
 
-def _limited(method: Callable[P, T]) -> Callable[P, T]:
+def _with_timeout(method: Callable[P, T]) -> Callable[P, T]:
     """Decorate a function to run in a thread, and to raise StoreFailure after CALL_S.
 
     pyiceberg's requests have no timeout. An abandoned call may still commit, like any request without a response.
@@ -76,17 +76,18 @@ class IcebergLake:
 
     layout = PORTABLE
 
-    @_limited
+    @_with_timeout
     def __init__(self, url: str, store: Store, uri: str | None, namespace: str, *, may_create: bool) -> None:
         if not re.fullmatch(r"[A-Za-z0-9_]+", namespace):
             raise LakeError(f"a namespace consists of letters, digits and _, unlike {namespace!r}")
         if re.search(r"[?#%]", store.url):
             raise LakeError(f"Iceberg names its files by URLs, so {store.url} must not contain ?, # or %")
-        self._store, self._namespace = store, namespace
-        name, properties = _named(uri or _own_catalogue(store, may_create=may_create))
+        self._store = store
+        self._namespace = namespace
+        name, properties = _catalog_settings(uri or _own_catalogue(store, may_create=may_create))
         properties |= {"py-io-impl": f"{StoreFiles.__module__}.{StoreFiles.__name__}", URL: url}
         properties["snapshot-loading-mode"] = "all"  # files of snapshots that REST leaves out would look like orphans
-        with _translated():
+        with _translated_errors():
             try:
                 self._catalogue = load_catalog(name, **properties)
             except Exception:  # two processes may create the tables of a SQL catalogue at the same time
@@ -95,9 +96,9 @@ class IcebergLake:
     def table(self, topic: str) -> "IcebergTable":
         return IcebergTable(self._catalogue, self._store, self._namespace, topic)
 
-    @_limited
+    @_with_timeout
     def topics(self) -> list[str]:
-        with _translated():
+        with _translated_errors():
             if not self._catalogue.namespace_exists(self._namespace):
                 return []
             tables = map(self._catalogue.load_table, self._catalogue.list_tables(self._namespace))
@@ -111,22 +112,24 @@ class IcebergTable:
     _rejected: Writer
 
     def __init__(self, catalogue: Catalog, store: Store, namespace: str, topic: str) -> None:
-        self._catalogue, self._store, self._namespace = catalogue, store, namespace
+        self._catalogue = catalogue
+        self._store = store
+        self._namespace = namespace
         self._name = table_name(topic)
         self._staged = f"{namespace}/{self._name}.staged"
         self._state: State | None = None  # that the next commit follows
 
-    @_limited
+    @_with_timeout
     def read(self) -> State | None:
-        with _translated():
+        with _translated_errors():
             try:
                 return state_of(self._catalogue.load_table((self._namespace, self._name)))
             except (exceptions.NoSuchTableError, exceptions.NoSuchNamespaceError):
                 return None
 
-    @_limited
+    @_with_timeout
     def recover(self) -> State | None:
-        with _translated():
+        with _translated_errors():
             self._rows = self._open(self._name, PORTABLE.of_rows(None), "capture")
             self._state = state_of(self._rows.table)
             layout = self._state.layout if self._state else PORTABLE
@@ -136,9 +139,10 @@ class IcebergTable:
                 self._delete_staged(self._state)
             return self._state
 
-    @_limited
+    @_with_timeout
     def commit(self, state: State, rows: pa.Table, rejected: pa.Table) -> None:
-        old, table = self._state, self._rows.table
+        old = self._state
+        table = self._rows.table
         if (old.number if old else 0) != state.number - 1:
             raise Conflict
         if len(rejected):
@@ -150,7 +154,7 @@ class IcebergTable:
             return properties_of(state, table) if state_of(table) == old else None
 
         is_migration = state.layout.is_portable and not (old and old.layout.is_portable)
-        with _translated():
+        with _translated_errors():
             if not self._rows.append(rows, properties, summary_of(state), renames(state.kind) if is_migration else {}):
                 raise Conflict
             self._state = state
@@ -180,7 +184,8 @@ class IcebergTable:
         is_behind = state.layout.is_portable and PLAIN.partition in table.schema().column_names
         if is_behind and not self._rejected.append(PORTABLE.of_rejected().empty_table(), dict, {}, renames(None)):
             raise Conflict
-        if (key := state.staged.get("rejected")) is None:
+        key = state.staged.get("rejected")
+        if key is None:
             return
         data = self._store.get(key)  # before the table is read: the file is deleted after it was appended
         self._rejected.snapshots.reload()
@@ -199,12 +204,13 @@ class IcebergTable:
 
         After a rollback, records are rejected a second time. The offsets in ENDS show when that is possible.
         """
-        table, partition = self._rejected.table, records.column_names[0]
+        table = self._rejected.table
+        partition = records.column_names[0]
         ends = json.loads(table.properties.get(ENDS, "{}"))
         spans = records.group_by(partition).aggregate([("_offset", "min"), ("_offset", "max")]).to_pylist()
-        if any(one["_offset_min"] < ends.get(str(one[partition]), 0) for one in spans):
+        if any(span["_offset_min"] < ends.get(str(span[partition]), 0) for span in spans):
             records = self._rejected.missing(records, [partition, "_offset", "_timestamp_ms"])
-        ends |= {str(one[partition]): max(one["_offset_max"] + 1, ends.get(str(one[partition]), 0)) for one in spans}
+        ends |= {str(span[partition]): max(span["_offset_max"] + 1, ends.get(str(span[partition]), 0)) for span in spans}
 
         def properties() -> dict[str, str] | None:
             return {APPLIED: str(number), ENDS: json.dumps(ends)} if int(table.properties.get(APPLIED, 0)) < number else None
@@ -235,21 +241,23 @@ class IcebergTable:
         return Writer(table, self._store)
 
 
-@_limited
+@_with_timeout
 def _maintain(writers: tuple[Writer, ...], maintenance: Maintenance) -> None:
-    with _translated():
+    with _translated_errors():
         for writer in writers:
             writer.maintain(maintenance)
 
 
-def _named(catalogue: str) -> tuple[str, dict[str, str]]:
+def _catalog_settings(catalogue: str) -> tuple[str, dict[str, str]]:
     """Return pyiceberg's catalog name and properties for a URL, a type such as `glue`, or a configured name."""
     scheme, is_url, _ = catalogue.partition("://")
     if is_url:
         return CATALOGUE, {"uri": catalogue, "type": {"http": "rest", "https": "rest", "thrift": "hive"}.get(scheme, "sql")}
     if catalogue == CatalogType.IN_MEMORY.value:
         raise LakeError("a catalog in memory would lose its tables and their offsets when the sink exits")
-    return (CATALOGUE, {"type": catalogue}) if catalogue in [one.value for one in CatalogType] else (catalogue, {})
+    return (
+        (CATALOGUE, {"type": catalogue}) if catalogue in [catalog_type.value for catalog_type in CatalogType] else (catalogue, {})
+    )
 
 
 def _own_catalogue(store: Store, *, may_create: bool) -> str:
@@ -265,7 +273,7 @@ def _own_catalogue(store: Store, *, may_create: bool) -> str:
 
 
 @contextmanager
-def _translated() -> Iterator[None]:
+def _translated_errors() -> Iterator[None]:
     """Convert the errors of pyiceberg and its dependencies into StoreFailure or LakeError."""
     try:
         yield

@@ -34,14 +34,16 @@ def expire_snapshots(snapshots: Snapshots, keep: int) -> None:
 
     Waits until a tenth more than `keep` have gathered, because each expiry is a commit.
     """
-    table, now_ms = snapshots.table, int(time.time() * 1000)
+    table = snapshots.table
+    now_ms = int(time.time() * 1000)
     if len(table.snapshots()) <= keep + keep // 10 or len(old := _expired(table.metadata, keep, now_ms)) <= keep // 10:
         return
-    files, refs = _files_of(snapshots, old), table.metadata.refs
+    files = _files_of(snapshots, old)
+    refs = table.metadata.refs
     snapshots.reload()
-    ids = [one.snapshot_id for one in old]  # older REST catalogs accept only one in each update
-    removals = [update.RemoveSnapshotsUpdate.model_validate({"snapshot-ids": [one]}) for one in ids]
-    is_current = table.metadata.refs == refs and all(table.snapshot_by_id(one.snapshot_id) for one in old)
+    ids = [snapshot.snapshot_id for snapshot in old]  # older REST catalogs accept only one in each update
+    removals = [update.RemoveSnapshotsUpdate.model_validate({"snapshot-ids": [snapshot_id]}) for snapshot_id in ids]
+    is_current = table.metadata.refs == refs and all(table.snapshot_by_id(snapshot.snapshot_id) for snapshot in old)
     if is_current and may_delete(snapshots) and snapshots.commit(removals, _requirements(table.metadata, ids)):
         unused = "\n".join(sorted(files - _files_of(snapshots, table.snapshots())))
         snapshots.store.put(f"{_lists_folder(snapshots)}/{snapshots.new_name('txt')}", unused.encode())
@@ -60,11 +62,12 @@ def delete_orphans(snapshots: Snapshots) -> None:
 
     Another program's files may belong to a commit in progress.
     """
-    table, store = snapshots.table, snapshots.store
+    table = snapshots.table
+    store = snapshots.store
     old = store.older_than(key_of(store, table.location()) or "", ORPHAN_AGE_MS)
     if old:
         snapshots.reload()  # after the listing
-        versions = [table.metadata_location, *(one.metadata_file for one in table.metadata.metadata_log)]
+        versions = [table.metadata_location, *(entry.metadata_file for entry in table.metadata.metadata_log)]
         needed = _files_of(snapshots, table.snapshots()) | set(map(snapshots.own_key, versions))
         lists = {f"{_lists_folder(snapshots)}/{name}" for name in store.names(_lists_folder(snapshots))}
         needed |= lists | _listed(snapshots, lists)
@@ -79,7 +82,7 @@ def _lists_folder(snapshots: Snapshots) -> str:
 def _listed(snapshots: Snapshots, lists: Iterable[str]) -> set[str]:
     """Return the keys in these lists of expired files, but only those below the table's location."""
     root = f"{key_of(snapshots.store, snapshots.table.location())}/"
-    texts = ((snapshots.store.get(one) or b"").decode(errors="replace") for one in lists)
+    texts = ((snapshots.store.get(list_key) or b"").decode(errors="replace") for list_key in lists)
     return {key for text in texts for key in text.split("\n") if key.startswith(root)}
 
 
@@ -88,16 +91,23 @@ def _expired(metadata: TableMetadata, keep: int, now_ms: int) -> list[Snapshot]:
 
     Tags, other branches and staged snapshots stay. Iceberg's retention settings can only keep more.
     """
-    main, properties = metadata.refs[MAIN_BRANCH], metadata.properties
+    main = metadata.refs[MAIN_BRANCH]
+    properties = metadata.properties
     keep = max(keep, main.min_snapshots_to_keep or int(properties.get("history.expire.min-snapshots-to-keep", 0)))
     age_ms = main.max_snapshot_age_ms or int(properties.get("history.expire.max-snapshot-age-ms", 0))
     needed: set[int] = set()
     for name, ref in metadata.refs.items():
         count = keep if name == MAIN_BRANCH else 1 if ref.snapshot_ref_type == SnapshotRefType.TAG else None
-        needed.update(one.snapshot_id for one in islice(ancestors_of(metadata.snapshot_by_id(ref.snapshot_id), metadata), count))
-    older = sorted(metadata.snapshots, key=lambda one: (one.sequence_number, one.timestamp_ms))[:-keep]
-    unused = (one for one in older if one.snapshot_id not in needed and not (one.summary and one.summary["wap.id"]))
-    return [one for one in unused if one.timestamp_ms <= now_ms - age_ms][:EXPIRED_MAX]
+        needed.update(
+            snapshot.snapshot_id for snapshot in islice(ancestors_of(metadata.snapshot_by_id(ref.snapshot_id), metadata), count)
+        )
+    older = sorted(metadata.snapshots, key=lambda snapshot: (snapshot.sequence_number, snapshot.timestamp_ms))[:-keep]
+    unused = (
+        snapshot
+        for snapshot in older
+        if snapshot.snapshot_id not in needed and not (snapshot.summary and snapshot.summary["wap.id"])
+    )
+    return [snapshot for snapshot in unused if snapshot.timestamp_ms <= now_ms - age_ms][:EXPIRED_MAX]
 
 
 def _requirements(metadata: TableMetadata, expired: list[int]) -> list[update.TableRequirement]:
@@ -114,17 +124,17 @@ def _requirements(metadata: TableMetadata, expired: list[int]) -> list[update.Ta
             if base_metadata.refs != metadata.refs:
                 raise CommitFailedException("a tag or a branch has changed")
             log = base_metadata.snapshot_log
-            del log[: max((index for index, one in enumerate(log) if one.snapshot_id in expired), default=0)]
+            del log[: max((index for index, entry in enumerate(log) if entry.snapshot_id in expired), default=0)]
 
-    refs = ({"ref": name, "snapshot-id": one.snapshot_id} for name, one in metadata.refs.items())
+    refs = ({"ref": name, "snapshot-id": ref.snapshot_id} for name, ref in metadata.refs.items())
     return [NoNewRef(uuid=metadata.table_uuid), *map(update.AssertRefSnapshotId.model_validate, refs)]
 
 
 def _files_of(snapshots: Snapshots, chosen: Iterable[Snapshot]) -> set[str]:
     """Return the keys of these snapshots' manifest lists, manifests, data files and delete files below the table's location."""
-    lists = {one.manifest_list: snapshots.manifests(one) for one in chosen}
-    manifests = {one.manifest_path: one for found in lists.values() for one in found}
-    files = {file.location for one in manifests.values() for file in snapshots.files(one)}
+    lists = {snapshot.manifest_list: snapshots.manifests(snapshot) for snapshot in chosen}
+    manifests = {manifest.manifest_path: manifest for manifest_list in lists.values() for manifest in manifest_list}
+    files = {file.location for manifest in manifests.values() for file in snapshots.files(manifest)}
     return set(filter(None, map(snapshots.own_key, (*lists, *manifests, *files))))
 
 

@@ -47,12 +47,15 @@ class StoreFiles(FileIO):
 class _File(InputFile, OutputFile):
     def __init__(self, store: Store, location: str) -> None:
         super().__init__(location)
-        if (key := key_of(store, location)) is None:
+        key = key_of(store, location)
+        if key is None:
             raise LakeError(f"the catalog has the table's file {location}, which is not in {store.url}")
-        self.store, self.key = store, key
+        self.store = store
+        self.key = key
 
     def __len__(self) -> int:
-        if (size := self.store.size(self.key)) is None:
+        size = self.store.size(self.key)
+        if size is None:
             raise self._missing()
         return size
 
@@ -60,7 +63,8 @@ class _File(InputFile, OutputFile):
         return self.store.size(self.key) is not None
 
     def open(self, seekable: bool = True) -> InputStream:
-        if (data := self.store.get(self.key)) is None:
+        data = self.store.get(self.key)
+        if data is None:
             raise self._missing()
         return io.BytesIO(data)
 

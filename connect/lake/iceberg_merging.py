@@ -26,12 +26,13 @@ FIELD_ID = b"PARQUET:field_id"
 
 def merge_files(snapshots: Snapshots, summary: Mapping[str, str]) -> None:
     """Merge one group of small data files into one file, if there is such a group. One merge per call keeps the capture going."""
-    if not (chosen := _chosen(_without_deletes(snapshots))):
+    chosen = _chosen(_without_deletes(snapshots))
+    if not chosen:
         return
     schema = snapshots.table.schema()
     parquet = parquet_of(schema.as_arrow(), lambda: _groups(batch for file in chosen for batch in rows_of(snapshots, file)))
     merged = snapshots.write_data(parquet, schema)
-    snapshots.add(merged, schema, summary=summary, replaced={one.location for one in chosen})
+    snapshots.add(merged, schema, summary=summary, replaced={file.location for file in chosen})
 
 
 def rows_of(snapshots: Snapshots, file: LiveFile) -> Iterator[pa.RecordBatch]:
@@ -42,9 +43,9 @@ def rows_of(snapshots: Snapshots, file: LiveFile) -> Iterator[pa.RecordBatch]:
     schema: Schema = snapshots.table.schema()
     with snapshots.table.io.new_input(file.location).open() as stream:
         parquet = pq.ParquetFile(pa.BufferReader(stream.read()), page_checksum_verification=True)
-    if not all(FIELD_ID in (one.metadata or ()) for one in parquet.schema_arrow):
+    if not all(FIELD_ID in (field.metadata or ()) for field in parquet.schema_arrow):
         raise StoreFailure(f"the columns of {file.location} have no ids")
-    named = _renamed(pa.struct(parquet.schema_arrow), {number: one.name for number, one in index_by_id(schema).items()})
+    named = _renamed(pa.struct(parquet.schema_arrow), {field_id: field.name for field_id, field in index_by_id(schema).items()})
     wanted = pa.struct(schema.as_arrow())
     for group in range(parquet.num_row_groups):
         for batch in parquet.iter_batches(BATCH_ROWS, [group], use_threads=False):
@@ -54,9 +55,9 @@ def rows_of(snapshots: Snapshots, file: LiveFile) -> Iterator[pa.RecordBatch]:
 def _renamed(kind: pa.DataType, names: Mapping[int, str]) -> pa.DataType:
     """Return the Arrow type with its struct fields renamed by their Iceberg ids."""
     if pa.types.is_struct(kind):
-        ids = [int(one.metadata[FIELD_ID]) for one in kind]
+        ids = [int(field.metadata[FIELD_ID]) for field in kind]
         return pa.struct(
-            (names.get(number, f"\0{number}"), _renamed(one.type, names)) for number, one in zip(ids, kind, strict=True)
+            (names.get(field_id, f"\0{field_id}"), _renamed(field.type, names)) for field_id, field in zip(ids, kind, strict=True)
         )
     if pa.types.is_map(kind):
         return pa.map_(kind.key_type, _renamed(kind.item_type, names))
@@ -71,23 +72,26 @@ def _without_deletes(snapshots: Snapshots) -> list[LiveFile]:
     A delete file affects no data file with a higher sequence number.
     """
     manifests = snapshots.manifests(snapshots.table.current_snapshot())
-    deletes = [file for one in manifests if one.content != ManifestContent.DATA for file in snapshots.files(one)]
-    newest = max((one.sequence for one in deletes if one.target is None), default=-1)
-    excluded = {None, *(snapshots.own_key(one.target) for one in deletes if one.target)}
+    deletes = [file for manifest in manifests if manifest.content != ManifestContent.DATA for file in snapshots.files(manifest)]
+    newest = max((delete.sequence for delete in deletes if delete.target is None), default=-1)
+    excluded = {None, *(snapshots.own_key(delete.target) for delete in deletes if delete.target)}
     small = (
-        file for one in filter(snapshots.has_plain_data, manifests) for file in snapshots.files(one) if file.size < SMALL_BYTES
+        file
+        for manifest in filter(snapshots.has_plain_data, manifests)
+        for file in snapshots.files(manifest)
+        if file.size < SMALL_BYTES
     )
     return [
-        one
-        for one in small
-        if one.sequence > newest and one.location.endswith(".parquet") and snapshots.own_key(one.location) not in excluded
+        file
+        for file in small
+        if file.sequence > newest and file.location.endswith(".parquet") and snapshots.own_key(file.location) not in excluded
     ]
 
 
 def _chosen(files: Iterable[LiveFile]) -> list[LiveFile]:
     """Return the files to merge: the oldest ones of the smallest size class that has at least FILES_MIN files."""
     by_digits = defaultdict(list)
-    for file in sorted(files, key=lambda one: one.sequence):
+    for file in sorted(files, key=lambda file: file.sequence):
         by_digits[len(str(file.size))].append(file)
     for digits, similar in sorted(by_digits.items()):
         if len(similar) >= FILES_MIN:
@@ -97,11 +101,14 @@ def _chosen(files: Iterable[LiveFile]) -> list[LiveFile]:
 
 def _groups(batches: Iterable[pa.RecordBatch]) -> Iterator[pa.Table]:
     """Combine record batches into row groups of about GROUP_BYTES."""
-    group, size = [], 0
+    group = []
+    size = 0
     for batch in batches:
         group.append(batch)
-        if (size := size + batch.nbytes) >= GROUP_BYTES:
+        size = size + batch.nbytes
+        if size >= GROUP_BYTES:
             yield pa.Table.from_batches(group)
-            group, size = [], 0
+            group = []
+            size = 0
     if group:
         yield pa.Table.from_batches(group)

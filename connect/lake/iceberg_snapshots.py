@@ -55,7 +55,8 @@ class Snapshots:
     """
 
     def __init__(self, table: Table, store: Store) -> None:
-        self.table, self.store = table, store
+        self.table = table
+        self.store = store
         self._manifests: dict[int, list[ManifestFile]] = {}
         self._files: dict[str, list[LiveFile]] = {}
 
@@ -79,10 +80,10 @@ class Snapshots:
 
     def trim_cache(self, kept: Sequence[Snapshot]) -> None:
         """Drop the cached manifests and file lists that the `kept` snapshots do not use."""
-        ids = {one.snapshot_id for one in kept}
-        self._manifests = {number: found for number, found in self._manifests.items() if number in ids}
-        paths = {one.manifest_path for found in self._manifests.values() for one in found}
-        self._files = {path: found for path, found in self._files.items() if path in paths}
+        ids = {snapshot.snapshot_id for snapshot in kept}
+        self._manifests = {snapshot_id: manifests for snapshot_id, manifests in self._manifests.items() if snapshot_id in ids}
+        paths = {manifest.manifest_path for manifests in self._manifests.values() for manifest in manifests}
+        self._files = {path: files for path, files in self._files.items() if path in paths}
 
     def own_key(self, location: str) -> str | None:
         """Return the store's key for a file below the table's location, and otherwise None.
@@ -105,7 +106,8 @@ class Snapshots:
             raise LakeError(f"the table {self.name} is partitioned, and the sink cannot write to such a table")
         if self.table.format_version > 2:
             raise LakeError(f"the table {self.name} has the format version {self.table.format_version}; pyiceberg writes only 2")
-        io, location = self.table.io, f"{self.table.location()}/data/{self.new_name('parquet')}"
+        io = self.table.io
+        location = f"{self.table.location()}/data/{self.new_name('parquet')}"
         with io.new_output(location).create() as file:
             file.write(parquet)
         modes = {f"write.metadata.metrics.column.{name}": "none" for name in _without_bounds(parquet, schema)}
@@ -131,21 +133,25 @@ class Snapshots:
 
         Returns False if the table has another snapshot or schema by now.
         """
-        metadata, parent = self.table.metadata, self.table.current_snapshot()
-        number, sequence, changes = metadata.new_snapshot_id(), metadata.next_sequence_number(), SnapshotSummaryCollector()
-        manifests = self._carried_over(number, schema, replaced, changes)
+        metadata = self.table.metadata
+        parent = self.table.current_snapshot()
+        snapshot_id = metadata.new_snapshot_id()
+        sequence = metadata.next_sequence_number()
+        changes = SnapshotSummaryCollector()
+        manifests = self._carried_over(snapshot_id, schema, replaced, changes)
         if added is not None:
-            with self._new_manifest(number, schema) as writer:
+            with self._new_manifest(snapshot_id, schema) as writer:
                 writer.add(ManifestEntry.from_args(data_file=added))
             manifests.insert(0, writer.to_manifest_file())
             self._files[manifests[0].manifest_path] = [LiveFile(added.file_path, added.file_size_in_bytes, sequence, None)]
             changes.add_file(added, schema)
-        parent_id, file = parent.snapshot_id if parent else None, self.table.io.new_output(self._new_metadata())
-        with write_manifest_list(metadata.format_version, file, number, parent_id, sequence, "deflate") as listing:
+        parent_id = parent.snapshot_id if parent else None
+        file = self.table.io.new_output(self._new_metadata())
+        with write_manifest_list(metadata.format_version, file, snapshot_id, parent_id, sequence, "deflate") as listing:
             listing.add_manifests(manifests)
         totals = update_snapshot_summaries(Summary(Operation.APPEND, **changes.build()), parent.summary if parent else None)
         snapshot = {
-            "snapshot-id": number,
+            "snapshot-id": snapshot_id,
             "parent-snapshot-id": parent_id,
             "sequence-number": sequence,
             "manifest-list": file.location,
@@ -159,14 +165,18 @@ class Snapshots:
 
         A request that was sent twice can be refused although it took effect, so its files must stay.
         """
-        table, before = self.table, self.table.metadata
+        table = self.table
+        before = self.table.metadata
         try:
             response = table.catalog.commit_table(table, tuple(requirements), tuple(updates))
         except CommitFailedException:
             return False
-        table.metadata, table.metadata_location = response.metadata, response.metadata_location
+        table.metadata = response.metadata
+        table.metadata_location = response.metadata_location
         if table.properties.get(DELETES_METADATA, "").lower() == "true":
-            old, new = ({self.own_key(one.metadata_file) for one in found.metadata_log} for found in (before, table.metadata))
+            old, new = (
+                {self.own_key(entry.metadata_file) for entry in metadata.metadata_log} for metadata in (before, table.metadata)
+            )
             self.store.delete_all(filter(None, old - new))
         return True
 
@@ -193,38 +203,44 @@ class Snapshots:
         return [update.SetCurrentSchemaUpdate.model_validate({"schema-id": schema.schema_id})]
 
     def _carried_over(
-        self, number: int, schema: Schema, replaced: Collection[str], changes: SnapshotSummaryCollector
+        self, snapshot_id: int, schema: Schema, replaced: Collection[str], changes: SnapshotSummaryCollector
     ) -> list[ManifestFile]:
         """Return the manifests that the new snapshot inherits.
 
         Those with replaced files are merged into one, and so are small ones if there are many.
         """
-        live = [one for one in self.manifests(self.table.current_snapshot()) if one.has_added_files() or one.has_existing_files()]
+        live = [
+            manifest
+            for manifest in self.manifests(self.table.current_snapshot())
+            if manifest.has_added_files() or manifest.has_existing_files()
+        ]
         plain = list(filter(self.has_plain_data, live))
         if replaced:
-            chosen = [one for one in plain if any(file.location in replaced for file in self.files(one))]
+            chosen = [manifest for manifest in plain if any(file.location in replaced for file in self.files(manifest))]
         else:
             chosen = [
-                one for one in plain if (one.added_files_count or 0) + (one.existing_files_count or 0) < SMALL_MANIFEST_FILES
+                manifest
+                for manifest in plain
+                if (manifest.added_files_count or 0) + (manifest.existing_files_count or 0) < SMALL_MANIFEST_FILES
             ]
             if len(chosen) < SMALL_MANIFESTS_MAX:
                 return live
-        with self._new_manifest(number, schema) as writer:
-            for entry in (entry for one in chosen for entry in one.fetch_manifest_entry(self.table.io)):
+        with self._new_manifest(snapshot_id, schema) as writer:
+            for entry in (entry for manifest in chosen for entry in manifest.fetch_manifest_entry(self.table.io)):
                 if entry.data_file.file_path in replaced:
                     writer.delete(entry)  # by this entry, a concurrent DELETE of Spark notices that its file is gone
                     changes.remove_file(entry.data_file, schema)
                 else:
                     writer.existing(entry)
-        return [writer.to_manifest_file(), *(one for one in live if one not in chosen)]
+        return [writer.to_manifest_file(), *(manifest for manifest in live if manifest not in chosen)]
 
     def has_plain_data(self, manifest: ManifestFile) -> bool:
         """Return whether the manifest lists data files, not deletes, under the table's default partition spec."""
         return manifest.content == ManifestContent.DATA and manifest.partition_spec_id == self.table.metadata.default_spec_id
 
-    def _new_manifest(self, number: int, schema: Schema) -> ManifestWriter:
+    def _new_manifest(self, snapshot_id: int, schema: Schema) -> ManifestWriter:
         file = self.table.io.new_output(self._new_metadata())
-        return write_manifest(self.table.format_version, self.table.spec(), schema, file, number, "deflate")
+        return write_manifest(self.table.format_version, self.table.spec(), schema, file, snapshot_id, "deflate")
 
     def _new_metadata(self) -> str:
         """Return a new location for a manifest or a manifest list."""
@@ -236,15 +252,19 @@ def _without_bounds(parquet: bytes, schema: Schema) -> set[str | None]:
 
     pyiceberg would use those of the other groups.
     """
-    footer, ids = pq.read_metadata(pa.BufferReader(parquet)), parquet_path_to_id_mapping(schema)
+    footer = pq.read_metadata(pa.BufferReader(parquet))
+    ids = parquet_path_to_id_mapping(schema)
     groups = map(footer.row_group, range(footer.num_row_groups))
     chunks = (group.column(number) for group in groups for number in range(footer.num_columns))
-    lacking = (one for one in chunks if not one.is_stats_set or (one.statistics.num_values and not one.statistics.has_min_max))
-    return {schema.find_column_name(ids[one.path_in_schema]) for one in lacking}
+    lacking = (
+        chunk for chunk in chunks if not chunk.is_stats_set or (chunk.statistics.num_values and not chunk.statistics.has_min_max)
+    )
+    return {schema.find_column_name(ids[chunk.path_in_schema]) for chunk in lacking}
 
 
 def _live(entry: ManifestEntry) -> LiveFile:
-    file, target = entry.data_file, None
+    file = entry.data_file
+    target = None
     if file.content == DataFileContent.POSITION_DELETES:
         lower, upper = (dict(bounds or {}).get(PATH_FIELD) for bounds in (file.lower_bounds, file.upper_bounds))
         target = lower.decode() if lower and lower == upper else None

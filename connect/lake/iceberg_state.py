@@ -29,19 +29,20 @@ def state_of(table: Table) -> State | None:
     """Return the capture state that matches the table's current snapshot, even after a rollback, or None. Raises LakeError."""
     if STATE not in table.properties:
         return None
-    last = read_state(table.properties[STATE], place := f"the table {'.'.join(table.name())}")
+    last = read_state(table.properties[STATE], location := f"the table {'.'.join(table.name())}")
     number, sequence = map(int, table.properties.get(SEQUENCE, "0 0").split())
     if number != last.number:
         return last  # an earlier version of quorumlog has made the last commit
     foreign: list[Snapshot] = []
     for snapshot in ancestors_of(table.current_snapshot(), table.metadata):
         if text := snapshot.summary[STATE] if snapshot.summary else None:
-            if (found := read_state(text, place)).number == last.number:
+            snapshot_state = read_state(text, location)
+            if snapshot_state.number == last.number:
                 return last
-            if any(one.summary and one.summary.operation == Operation.APPEND for one in foreign):
+            if any(later.summary and later.summary.operation == Operation.APPEND for later in foreign):
                 return replace(last, is_in_doubt=True)  # a cherry-pick may have brought some of the rows back
             return replace(
-                found, number=last.number, kind=last.kind, declared=last.declared, staged=last.staged, layout=last.layout
+                snapshot_state, number=last.number, kind=last.kind, declared=last.declared, staged=last.staged, layout=last.layout
             )
         foreign.append(snapshot)
     return replace(last, is_in_doubt=not foreign or (foreign[-1].sequence_number or 0) < sequence)

@@ -30,16 +30,17 @@ class Writer:
     """The writer that appends rows to one Iceberg table, evolves its schema and maintains it."""
 
     def __init__(self, table: Table, store: Store) -> None:
-        self.table, self.snapshots = table, Snapshots(table, store)
+        self.table = table
+        self.snapshots = Snapshots(table, store)
         self._fitting: tuple[int, pa.Schema] | None = None  # the id of a schema, and columns that it has
         self._has_appended = False  # since the last maintenance
         self._deleted_at = self._searched_at = -math.inf
 
     def detached(self) -> "Writer":
         """Return a writer of the same table that shares no state with this one."""
-        other = Writer(copy(self.table), self.snapshots.store)
-        other._searched_at = self._searched_at
-        return other
+        writer = Writer(copy(self.table), self.snapshots.store)
+        writer._searched_at = self._searched_at
+        return writer
 
     def append(
         self,
@@ -55,7 +56,8 @@ class Writer:
         self.snapshots.reload()  # another program may have expired the last snapshot of this writer
         written: tuple[Schema, DataFile | None] | None = None
         for _ in range(ATTEMPTS_MAX):
-            if (changed := properties()) is None:
+            changed = properties()
+            if changed is None:
                 break
             schema = self._schema_for(rows.schema, renames)
             if written is None or written[0] != schema:
@@ -66,14 +68,16 @@ class Writer:
             if renames and self.table.properties.get(RETRIES) == "0":
                 others.append(RemovePropertiesUpdate(removals=[RETRIES]))
             if self.snapshots.add(written[1], schema, summary=summary, others=others):
-                self._fitting, self._has_appended = (schema.schema_id, rows.schema), True
+                self._fitting = (schema.schema_id, rows.schema)
+                self._has_appended = True
                 return True
             self.snapshots.reload()
         return False
 
     def missing(self, rows: pa.Table, key: Sequence[str]) -> pa.Table:
         """Return the rows whose `key` columns match no row in the table's data files. Reads the whole table."""
-        snapshots, rest = self.snapshots, rows.select(key).append_column("index", pa.array(range(len(rows))))
+        snapshots = self.snapshots
+        rest = rows.select(key).append_column("index", pa.array(range(len(rows))))
         for manifest in filter(snapshots.has_plain_data, snapshots.manifests(self.table.current_snapshot())):
             for batch in (batch for file in snapshots.files(manifest) for batch in rows_of(snapshots, file)):
                 rest = rest.join(pa.table(batch.select(key)), key, join_type="left anti")
@@ -84,7 +88,7 @@ class Writer:
         if not self._has_appended or (head := self.table.current_snapshot()) is None:
             return
         self._has_appended, by_default = False, self.table.properties.get(MAINTAINED) == "true"
-        merges, expires = (by_default if one is None else one for one in (maintenance.merges, maintenance.expires))
+        merges, expires = (by_default if option is None else option for option in (maintenance.merges, maintenance.expires))
         expires = expires and may_delete(self.snapshots)
         self.snapshots.trim_cache(self.table.snapshots() if expires else [head])
         if expires:
@@ -104,7 +108,7 @@ class Writer:
             return self.table.schema()
         transaction = self.table.transaction()
         with transaction.update_schema() as update:
-            for old in renames.keys() & {one.name for one in self.table.schema().fields}:
+            for old in renames.keys() & {field.name for field in self.table.schema().fields}:
                 update.rename_column(old, renames[old])
         with transaction.update_schema() as update:
             update.union_by_name(columns)

@@ -21,7 +21,8 @@ def read_ahead(
     def prepared(polled: Future[Polled]) -> tuple[Polled, Prepared]:
         return polled.result(), prepare(polled.result())
 
-    polling, preparing = ThreadPoolExecutor(1, "poll"), ThreadPoolExecutor(2, "prepare")
+    polling = ThreadPoolExecutor(1, "poll")
+    preparing = ThreadPoolExecutor(2, "prepare")
     waiting: deque[Future[tuple[Polled, Prepared]]] = deque()
     try:
         while True:

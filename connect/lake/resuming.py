@@ -27,13 +27,14 @@ def resumed(admin: Admin, topic: Topic, known: Sequence[StoredPosition]) -> list
     Raises LakeError if the topic lacks records that were captured.
     """
     positions = dict.fromkeys(range(len(topic.partitions)), StoredPosition(0))
-    positions |= {number: one for number, one in enumerate(known) if one.offset or number in positions}
+    positions |= {number: position for number, position in enumerate(known) if position.offset or number in positions}
     try:
         return list(resume(admin, topic.name, positions).values())
     except PartialFailure as failure:
-        if not (lost := {number: one for number, one in sorted(failure.errors.items()) if isinstance(one, Diverged | NotFound)}):
+        lost = {number: error for number, error in sorted(failure.errors.items()) if isinstance(error, Diverged | NotFound)}
+        if not lost:
             raise
-        offsets = {number: 0 if isinstance(one, OtherTopic | NotFound) else one.offset for number, one in lost.items()}
+        offsets = {number: 0 if isinstance(error, OtherTopic | NotFound) else error.offset for number, error in lost.items()}
         raise LakeError(f"{lost[min(lost)]}. {_remedy(topic.name, offsets)}") from None
 
 

@@ -95,11 +95,13 @@ class _Work:
         """
         pairs = enumerate(zip(self.state.offsets, self.positions, strict=False))
         passed = {number for number, (offset, position) in pairs if position.offset > offset and not lacks_history(position)}
-        return {number: one for number, one in self.state.fingerprints.items() if number not in passed} | self.lasts
+        return {
+            number: fingerprint for number, fingerprint in self.state.fingerprints.items() if number not in passed
+        } | self.lasts
 
     @property
     def offsets(self) -> list[int]:
-        return [one.offset for one in self.positions]
+        return [position.offset for position in self.positions]
 
 
 class _TopicChanged(Exception):
@@ -122,8 +124,13 @@ class Sink:
         show: Callable[[Progress], None] = lambda _progress: None,
         notify: Callable[[str], None] = lambda _text: None,
     ) -> None:
-        self._admin, self._lake, self._decoder, self._options = admin, lake, decoder, options
-        self._stop, self._show, self._notify = stop, show, notify
+        self._admin = admin
+        self._lake = lake
+        self._decoder = decoder
+        self._options = options
+        self._stop = stop
+        self._show = show
+        self._notify = notify
         self._progress = Progress()
         self._ends: dict[str, list[int]] = {}  # with until_current, those of the start
         self._failures = 0
@@ -168,20 +175,24 @@ class Sink:
         A table has one topic id, so all partitions that do not continue must be moved at once.
         """
         table = self._lake.table(name)
-        if (state := table.read()) is None:
+        state = table.read()
+        if state is None:
             raise LakeError(f"topic {name!r} has no table in this destination")
-        topic, known = topic_of(self._admin, name, state), state.positions()
-        ends = {place.partition: log.end for place, log in self._admin.topics.watermarks(topic.places()).items()}
+        topic = topic_of(self._admin, name, state)
+        positions = state.positions()
+        ends = {partition.partition: log.end for partition, log in self._admin.topics.watermarks(topic.places()).items()}
         for number, offset in offsets.items():
-            if not 0 <= number < len(known):
+            if not 0 <= number < len(positions):
                 raise LakeError(f"the table has no offset for {name}-{number}")
             if not 0 <= offset <= (end := ends.get(number, 0)):
                 raise LakeError(f"{name}-{number} has no offset {offset}; it ends at {end}")
-            known[number] = StoredPosition(offset)
-        if len(offsets) < len(known):
+            positions[number] = StoredPosition(offset)
+        if len(offsets) < len(positions):
             state.check_offsets()
-        others = {number: one for number, one in state.fingerprints.items() if number not in offsets}
-        work = _Work(table, replace(state, fingerprints=others), resumed(self._admin, topic, known), self._batch(state))
+        kept_fingerprints = {number: fingerprint for number, fingerprint in state.fingerprints.items() if number not in offsets}
+        work = _Work(
+            table, replace(state, fingerprints=kept_fingerprints), resumed(self._admin, topic, positions), self._batch(state)
+        )
         try:
             if not validate_only:
                 if table.recover() != state:
@@ -200,12 +211,14 @@ class Sink:
         state = stored or State(name, str(topic.id), layout=self._lake.layout)
         self._count(state)
         state.check_offsets()
-        known = stored.positions() if stored else [StoredPosition(log.start) for log in logs]
-        positions = resumed(self._admin, topic, known)
+        stored_positions = stored.positions() if stored else [StoredPosition(log.start) for log in logs]
+        positions = resumed(self._admin, topic, stored_positions)
         check_records(self._admin, name, state.fingerprints)
         for number, (start, _) in enumerate(logs):
-            if (offset := positions[number].offset) < start:
-                if (newer := table.read()) is not None and newer.number > state.number:
+            offset = positions[number].offset
+            if offset < start:
+                newer = table.read()
+                if newer is not None and newer.number > state.number:
                     raise Conflict
                 if not self._options.skip_deleted:
                     raise LakeError(f"{deleted_text(name, number, offset, start)}; --skip-deleted continues without them")
@@ -220,7 +233,7 @@ class Sink:
             self._notify(f"{name}: Spark refuses the column names of this table; see `quorumlog lake migrate`")
         self._write_views(table, state)
         work = _Work(table, state, positions, self._batch(state))
-        if stored is None or stored.topic_id != str(topic.id) or any(map(_has_learned, known, positions)):
+        if stored is None or stored.topic_id != str(topic.id) or any(map(_must_be_stored, stored_positions, positions)):
             self._commit(work)  # from now on, records that are deleted or lost are noticed
         return work
 
@@ -241,7 +254,8 @@ class Sink:
                 before = _total(works)
                 polled, prepared = next(polls)
                 self._add(works, polled, prepared)
-                now, read = time.monotonic(), _total(works) - before
+                now = time.monotonic()
+                read = _total(works) - before
                 self._progress.read += read
                 self._progress.left = self._left(works)
                 self._show(self._progress)
@@ -250,7 +264,8 @@ class Sink:
                 is_full = sum(work.batch.size for work in works.values()) >= self._options.commit_bytes
                 has_changed = False
                 if now - checked_at >= CHECK_S:
-                    checked_at, has_changed = now, self._look_at(works)
+                    checked_at = now
+                    has_changed = self._look_at(works)
                 if is_full or has_changed or is_stalled or polled.gaps or now - committed_at >= self._options.commit_s:
                     self._commit_all(works)
                     committed_at = time.monotonic()
@@ -268,17 +283,17 @@ class Sink:
     def _add(self, works: dict[str, _Work], polled: Polled, prepared: dict[str, Prepared]) -> None:
         """Add the records of a poll to the batches of their topics, and advance the positions. Raises LakeError."""
         stops = {}
-        for name, some in prepared.items():
+        for name, topic_records in prepared.items():
             if not self._options.stop_at_mismatch:
-                works[name].batch.add(some)
-            elif mismatch := works[name].batch.add_until_mismatch(some):
-                records, (index, reason) = some.messages, mismatch
-                for one in records[:index]:
-                    works[name].advance(one.partition() or 0, (one.offset() or 0) + 1, one)
+                works[name].batch.add(topic_records)
+            elif mismatch := works[name].batch.add_until_mismatch(topic_records):
+                records, (index, reason) = topic_records.messages, mismatch
+                for record in records[:index]:
+                    works[name].advance(record.partition() or 0, (record.offset() or 0) + 1, record)
                 stops[name] = f"{name}-{records[index].partition()}, offset {records[index].offset()}: {reason}"
-        for place, position in polled.positions.items():
-            if place.topic not in stops:
-                works[place.topic].advance(place.partition, position.offset, polled.lasts.get(place))
+        for partition, position in polled.positions.items():
+            if partition.topic not in stops:
+                works[partition.topic].advance(partition.partition, position.offset, polled.lasts.get(partition))
         if stops:
             self._commit_all(works)
             raise LakeError(f"{'; '.join(stops.values())}. Without --stop-at-mismatch, the sink rejects the record and continues")
@@ -294,11 +309,12 @@ class Sink:
             topic = self._same_topic(work)
             if len(topic.partitions) > len(work.positions):
                 return True
-            if not self._options.until_current and len(places := list(topic.leaders())) == len(topic.partitions):
-                logs = self._admin.topics.watermarks(places, committed=True)
-                self._ends[name] = [logs[place].end for place in places]
+            if not self._options.until_current and len(partitions := list(topic.leaders())) == len(topic.partitions):
+                logs = self._admin.topics.watermarks(partitions, committed=True)
+                self._ends[name] = [logs[partition].end for partition in partitions]
         if not self._progress.left:
-            self._failures, self._progress.problem = 0, ""
+            self._failures = 0
+            self._progress.problem = ""
         return False
 
     def _explain(self, gap: Gap, work: _Work) -> None:
@@ -363,7 +379,8 @@ class Sink:
         self._count(state)
         if state.kind != old.kind:
             self._write_views(work.table, state)
-        self._failures, self._progress.problem = 0, ""
+        self._failures = 0
+        self._progress.problem = ""
 
     def _write_views(self, table: Table, state: State) -> None:
         table.write_views(view_files(state))
@@ -391,7 +408,7 @@ class Sink:
             self._notify(f"{work.state.topic}: the maintenance has failed, and is repeated after the next commit: {error}")
 
 
-def _has_learned(old: StoredPosition, new: StoredPosition) -> bool:
+def _must_be_stored(old: StoredPosition, new: StoredPosition) -> bool:
     """Return whether a resumed position must be stored at once: it has its first epoch, or an earlier offset."""
     return old.epoch == NO_EPOCH != new.epoch or new.offset < old.offset
 
@@ -419,4 +436,4 @@ def _total(works: dict[str, _Work]) -> int:
 
 def _may_pass(error: AdminError) -> bool:
     """Return whether the error is retriable; for a partial failure, whether all its errors are."""
-    return all(one.is_retriable for one in error.errors.values()) if isinstance(error, PartialFailure) else error.is_retriable
+    return all(cause.is_retriable for cause in error.errors.values()) if isinstance(error, PartialFailure) else error.is_retriable

@@ -74,9 +74,12 @@ class State:
         return replace(
             self,
             topic_id=str(UUID(positions[0].topic_id)),
-            offsets=[one.offset for one in positions],
-            epochs=[one.exact_epoch for one in positions],
-            lasts=[[one.epoch, one.epoch_offset] if one.records_end < one.offset else [] for one in positions],
+            offsets=[position.offset for position in positions],
+            epochs=[position.exact_epoch for position in positions],
+            lasts=[
+                [position.epoch, position.epoch_offset] if position.records_end < position.offset else []
+                for position in positions
+            ],
         )
 
     def text(self) -> str:
@@ -85,22 +88,25 @@ class State:
         Newer fields go beside `state`, where earlier versions ignore them; they would refuse them inside it.
         """
         content = {name: getattr(self, name) for name in FIELDS}
-        prints = [[number, *one] for number, one in self.fingerprints.items()]
-        beside = {"lasts": self.lasts, "fingerprints": prints, "declared": self.declared}
-        checksums = {f"{name}_crc": _crc(one) for name, one in beside.items()}
-        return json.dumps({"format": FORMATS[self.layout], "crc": _crc(content), "state": content, **beside, **checksums})
+        fingerprint_rows = [[number, *fingerprint] for number, fingerprint in self.fingerprints.items()]
+        extras = {"lasts": self.lasts, "fingerprints": fingerprint_rows, "declared": self.declared}
+        checksums = {f"{name}_crc": _crc(value) for name, value in extras.items()}
+        return json.dumps({"format": FORMATS[self.layout], "crc": _crc(content), "state": content, **extras, **checksums})
 
 
 def read_state(text: str | bytes, place: str) -> State:
     """Parse a stored state, and verify its checksums. `place` names its location in error messages. Raises LakeError."""
     try:
-        found = json.loads(text)
-        if (layout := next((one for one, number in FORMATS.items() if number == found["format"]), None)) is None:
+        document = json.loads(text)
+        layout = next((candidate for candidate, number in FORMATS.items() if number == document["format"]), None)
+        if layout is None:
             raise LakeError(f"{place} was written by a newer version of quorumlog")
-        lasts, prints = (_checked(found.get(one, []), found.get(f"{one}_crc", _crc([]))) for one in ("lasts", "fingerprints"))
-        fingerprints = {number: (offset, crc) for number, offset, crc in prints}
-        declared = _checked(found.get("declared"), found.get("declared_crc", _crc(None)))
-        content = _checked(found["state"], found["crc"])
+        lasts, fingerprint_rows = (
+            _checked(document.get(name, []), document.get(f"{name}_crc", _crc([]))) for name in ("lasts", "fingerprints")
+        )
+        fingerprints = {number: (offset, crc) for number, offset, crc in fingerprint_rows}
+        declared = _checked(document.get("declared"), document.get("declared_crc", _crc(None)))
+        content = _checked(document["state"], document["crc"])
         return State(**content, lasts=lasts, fingerprints=fingerprints, layout=layout, declared=declared)
     except (ValueError, KeyError, TypeError) as error:
         raise LakeError(f"the offsets in {place} are damaged: {error}") from None

@@ -28,12 +28,14 @@ class Status:
 
 def status_of(admin: Admin, state: State) -> Status:
     """Compare a table's state with its topic, and return its lag and any problem that would stop a capture."""
-    lag, problem = None, None
+    lag = None
+    problem = None
     try:
         topic = topic_of(admin, state.topic, state)
         state.check_offsets()
         positions = resumed(admin, topic, state.positions())
-        logs, lag = admin.topics.watermarks(topic.places(), committed=True), 0
+        logs = admin.topics.watermarks(topic.places(), committed=True)
+        lag = 0
         for (_, number), (start, end) in sorted(logs.items()):
             offset = positions[number].offset
             lag += max(0, end - max(start, offset))
