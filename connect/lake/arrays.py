@@ -1,4 +1,4 @@
-"""Values of Python as arrays of Arrow, exactly or not at all.
+"""Converts Python values to Arrow arrays, exactly or not at all.
 
 Arrow's own conversions are not exact: they truncate 1.5 to an integer, and its JSON reader lets decimals overflow.
 """
@@ -43,6 +43,7 @@ AS_THEY_ARE: dict[str, type] = {"boolean": bool, "long": int, "double": float, "
 
 
 def type_of(kind: Kind) -> pa.DataType:
+    """Return the Arrow type for a kind."""
     if isinstance(kind, str):
         return TYPES.get(kind) or pa.decimal128(DIGITS, int(kind.removeprefix("decimal(")[:-1]))
     if kind and "list" in kind:
@@ -54,7 +55,10 @@ def type_of(kind: Kind) -> pa.DataType:
 
 
 def columns_of(kind: Kind, records: Sequence[dict[str, Any]], path: str = "") -> list[pa.Array]:
-    """An array for each field. Raises Mismatch, also for a field that has a value and no column."""
+    """Convert records to one Arrow array for each field of `kind`.
+
+    Raises Mismatch, also for a field that has a value and no column.
+    """
     fields = fields_of(kind)
     check_cells(len(records), len(fields))
     for name in set().union(*records) - fields.keys():
@@ -64,7 +68,7 @@ def columns_of(kind: Kind, records: Sequence[dict[str, Any]], path: str = "") ->
 
 
 def fits(kind: str, value: Any) -> bool:
-    """Whether a column of this scalar type holds the value exactly."""
+    """Return whether a column of this scalar type holds the value exactly."""
     try:
         exact = value if kind == "json" or type(value) is AS_THEY_ARE.get(kind) else _conversion(kind)(value)
     except (ValueError, TypeError, ArithmeticError):
@@ -73,7 +77,7 @@ def fits(kind: str, value: Any) -> bool:
 
 
 def widened(array: pa.Array, *, old: Kind, new: Kind) -> pa.Array:
-    """An array with more fields or wider numbers. Raises ValueError if a number would change."""
+    """Cast an array to a kind with more fields or wider numbers. Raises ValueError if a number would change."""
     before = dict(leaves(old))
     if not any(kind == "double" != before.get(path, kind) for path, kind in leaves(new)):
         return array.cast(type_of(new))
@@ -120,6 +124,7 @@ def _scalars(kind: str, values: list[Any], types: set[type], path: str) -> pa.Ar
 
 @cache
 def _conversion(kind: str) -> Callable[[Any], Any]:
+    """Return the function that converts a value exactly to this scalar type, or raises an error."""
     return CONVERSIONS.get(kind, _refused) if kind in TYPES else _decimal_with(type_of(kind).scale)
 
 
@@ -157,7 +162,10 @@ def _long(value: Any) -> int:
 
 
 def _double(value: Any) -> float:
-    """Programs print a double with its shortest digits, or with 17. A number with other digits would be rounded."""
+    """Convert a number to a float, or raise ValueError if digits would be lost.
+
+    Programs print a double with its shortest digits, or with 17. A number with other digits would be rounded.
+    """
     if type(value) is float:
         return value
     found = float(number := _number(value))
@@ -167,7 +175,7 @@ def _double(value: Any) -> float:
 
 
 def _moment(wanted: Any, *, has_zone: bool = False) -> Callable[[Any], Any]:
-    """Text is read as ISO 8601. No time zone is assumed or dropped."""
+    """Return a converter to the date or time class `wanted`. Text is read as ISO 8601. No time zone is assumed or dropped."""
 
     def convert(value: Any) -> Any:
         if type(value) is str and not BELOW_MICROSECONDS.search(value):
@@ -180,7 +188,7 @@ def _moment(wanted: Any, *, has_zone: bool = False) -> Callable[[Any], Any]:
 
 
 def json_text(value: Any) -> str:
-    """Numbers keep their digits. Bytes are text in Latin-1, as in Avro's JSON."""
+    """Serialize a value as compact JSON. Numbers keep their digits. Bytes are text in Latin-1, as in Avro's JSON."""
     match value:
         case dict():
             return "{" + ",".join(f"{json_text(str(name))}:{json_text(one)}" for name, one in value.items()) + "}"

@@ -33,7 +33,7 @@ UNROUNDED = 1_000  # fastavro rounds a decimal to the precision of its schema
 
 
 def _time_or_number(read: Callable[..., Any], number: int, *schemas: Any) -> Any:
-    """Python has no leap second, and only the years 1 to 9999."""
+    """Convert a number to a date or time, or return it unchanged if it is a leap second or outside the years 1 to 9999."""
     try:
         return read(number, *schemas)
     except (ValueError, OverflowError):
@@ -47,6 +47,8 @@ READERS["bytes-quorumlog-branch"] = lambda data, *_schemas: ("bytes", data)
 
 
 class AvroFields:
+    """A reader that decodes records of one Avro schema into fields and their column types."""
+
     def __init__(self, text: str, used: Mapping[str, str]) -> None:
         self._parsed = parsed = ParsedAvro(text, used)
         kind = self._kind(parsed.schema["fields"][0]["type"], ())
@@ -83,7 +85,7 @@ class AvroFields:
 
 
 def _is_decimal(schema: dict[str, Any]) -> bool:
-    """Avro ignores a logical type that is not valid."""
+    """Return whether the schema is a valid decimal. Avro ignores a logical type that is not valid."""
     return schema.get("logicalType") == "decimal" and schema["type"] in ("bytes", "fixed") and bool(schema.get("precision"))
 
 

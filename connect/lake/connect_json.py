@@ -16,13 +16,16 @@ MALFORMED = (ValueError, TypeError, LookupError, AttributeError, ArithmeticError
 
 
 class Reading(NamedTuple):
-    """The kind for a schema, and what turns JSON into a value of it."""
+    """The converter for one Kafka Connect schema: its column type, and the function that turns JSON into values of it."""
 
     kind: Kind
     convert: Callable[[Any], Any] | None = None
 
     def value(self, given: Any) -> Any:
-        """A value that its type cannot express, such as the date `infinity`, stays as the event has it."""
+        """Convert a JSON value to the schema's type.
+
+        A value that its type cannot express, such as the date `infinity`, stays as the event has it.
+        """
         try:
             return given if given is None or self.convert is None else self.convert(given)
         except MALFORMED:
@@ -30,20 +33,24 @@ class Reading(NamedTuple):
 
 
 def has_schema(value: Any) -> bool:
+    """Return whether a JSON value is a Kafka Connect envelope with `schema` and `payload`."""
     if type(value) is not dict or len(value) != 2 or "payload" not in value or type(schema := value.get("schema")) is not dict:
         return False
     return schema.get("type") == "struct" or "optional" in schema
 
 
 def is_stored_plain(kind: Kind) -> bool:
-    """Whether a table has the columns that such events get as plain JSON."""
+    """Return whether a table has the columns that Kafka Connect envelopes get when they are stored as plain JSON."""
     schema = fields_of(fields_of(kind).get("schema"))
     is_schema = "type" in schema and ("fields" in schema or "optional" in schema)
     return "payload" in fields_of(kind) and (is_schema or fields_of(kind).get("schema") == "json")
 
 
 def as_declared(wanted: Kind, *, typed: Any, given: Any) -> Any:
-    """A field whose typed value does not fit its `--column` stays as the event has it, such as a decimal in base64."""
+    """Return the converted value `typed`, but the original JSON `given` wherever it does not fit its `--column`.
+
+    A decimal, for example, then stays in base64.
+    """
     if wanted is None or typed is given:
         return typed
     if isinstance(wanted, str):
@@ -57,7 +64,7 @@ def as_declared(wanted: Kind, *, typed: Any, given: Any) -> Any:
 
 
 def reading_of(schema: dict[str, Any]) -> Reading | None:
-    """None if this is no schema of Connect."""
+    """Return the converter for a Kafka Connect schema, or None if the schema is malformed."""
     try:
         return _reading(schema)
     except MALFORMED:
@@ -93,6 +100,7 @@ def _struct(fields: dict[str, Reading], given: dict[str, Any]) -> dict[str, Any]
 
 
 def _decimal(value: str, scale: int) -> Decimal:
+    """Decode a decimal from the base64 of its unscaled value, in big-endian two's complement."""
     return Decimal(f"{Decimal(int.from_bytes(b64decode(value, validate=True), signed=True))}E{-scale}")
 
 

@@ -12,7 +12,7 @@ from .kinds import DIGITS, FRACTION, SCALARS, Kind, fields_of, merged, of_fields
 
 
 def declared(columns: Iterable[tuple[str, str]]) -> Kind:
-    """Of pairs such as ("customer.born", "date") and ("lines[].price", "decimal(2)"). Raises InvalidInput."""
+    """Build the kind that `--column` options declare, from pairs such as ("lines[].price", "decimal(2)"). Raises InvalidInput."""
     found: Kind = None
     for path, name in columns:
         kind: Kind = FRACTION if name == "decimal" else name
@@ -28,12 +28,12 @@ def declared(columns: Iterable[tuple[str, str]]) -> Kind:
 
 
 def own_columns(wanted: Kind) -> dict[str, Kind]:
-    """The declarations for the fields of an object itself, without those for nested objects."""
+    """Return the declarations for an object's own fields, without those for nested objects."""
     return {name: one for name, one in fields_of(wanted).items() if not fields_of(one)}
 
 
 def overridden(kind: Kind, wanted: Kind) -> Kind:
-    """The kind of an object, or of a list or map of objects, with the declared types."""
+    """Return the kind of an object, or of a list or map of objects, with its types replaced by the declared ones."""
     if wanted is None:
         return kind
     if isinstance(kind, str):
@@ -46,7 +46,7 @@ def overridden(kind: Kind, wanted: Kind) -> Kind:
 
 
 def contradicted(kind: Kind, wanted: Kind) -> str | None:
-    """A field whose column has another type than the declared one."""
+    """Return the path of the first field whose column has another type than the declared one, or None."""
     if isinstance(kind, dict) and "fields" not in kind:
         return contradicted(next(iter(kind.values())), wanted)
     for name, one in fields_of(wanted).items():

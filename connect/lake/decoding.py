@@ -35,13 +35,15 @@ CODECS: dict[str, type[AvroFields | JsonFields | ProtobufFields]] = {AVRO: AvroF
 
 
 class Decoded(NamedTuple):
+    """A decoded key or value: its fields, the column types that its schema gives them, and the reference to that schema."""
+
     fields: dict[str, Any]
     kind: Kind = None
     schema: str | None = None
 
 
 class FieldDecoder:
-    """Decodes values to their fields and the kinds of these. With `is_raw`, values stay bytes."""
+    """A decoder of record keys and values into fields and their column types. With `is_raw`, values stay bytes."""
 
     def __init__(self, registry: Callable[[], Registry], *, is_raw: bool = False) -> None:
         self._decoder, self.is_raw = Decoder(registry, _codec), is_raw
@@ -50,13 +52,17 @@ class FieldDecoder:
         self.key_failures: dict[str, AdminError] = {}  # of the registry, by topic
 
     def forget_unknown(self) -> None:
+        """Clear the cached schema failures, so that the registry is queried again."""
         self._decoder.forget_failures()
         self.key_failures.clear()
 
     def decode(
         self, value: bytes | None, headers: Headers, topic: str, *, reads_connect: bool = True, wanted: Kind = None
     ) -> Decoded:
-        """Raises Mismatch. Raises AdminError if the registry fails: that says nothing about the record."""
+        """Decode a record's value into fields.
+
+        Raises Mismatch if it is malformed, and AdminError if the registry fails, which says nothing about the record.
+        """
         if value is None:
             return Decoded({})
         if self.is_raw:
@@ -73,7 +79,10 @@ class FieldDecoder:
     def decode_key(
         self, key: bytes | None, headers: Headers, topic: str, *, expects_schema: bool, uses_registry: bool = False
     ) -> Decoded | None:
-        """None for a key that is neither a JSON object nor data of a schema. Raises AdminError if a schema is expected."""
+        """Decode a record's key into fields, or return None if it is neither a JSON object nor encoded with a schema.
+
+        Raises AdminError if a schema is expected and the registry fails.
+        """
         if key is None or self.is_raw:
             return None
         try:
@@ -88,7 +97,9 @@ class FieldDecoder:
             return None
 
     def _guessed(self, framed: Framed, topic: str, *, uses_registry: bool) -> Decoded | None:
-        """A binary key can begin like the id of a schema. Such keys must neither flood a registry nor need one.
+        """Try to decode a key that seems to begin with a schema id, or return None.
+
+        A binary key can begin like the id of a schema. Such keys must neither flood a registry nor need one.
 
         If the record's value uses the registry anyway, a transient failure is raised.
         """
@@ -108,6 +119,7 @@ class FieldDecoder:
         return None
 
     def _plain(self, data: bytes, *, reads_connect: bool, wanted: Kind = None) -> Decoded:
+        """Decode JSON that names no registry schema, using its embedded Kafka Connect schema if `reads_connect`."""
         found = _json(data)
         if reads_connect and has_schema(found):
             reading, kind = self._reading(schema := found["schema"])
@@ -118,6 +130,7 @@ class FieldDecoder:
         return Decoded(found if type(found) is dict else {BARE_VALUE: found})
 
     def _reading(self, schema: dict[str, Any]) -> tuple[Reading | None, Kind]:
+        """Return the cached converter for a Kafka Connect schema, and the kind of its events."""
         for known, reading, kind in self._readings:
             if known == schema:
                 return reading, kind
@@ -126,6 +139,7 @@ class FieldDecoder:
         return reading, kind
 
     def _framed(self, framed: Framed) -> Decoded:
+        """Decode data with the registry schema that it names. Registry failures become StoreFailure or LakeError."""
         try:
             return Decoded(*self._decoder.decode(framed), framed.schema)
         except UnreadableSchema:

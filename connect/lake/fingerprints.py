@@ -20,15 +20,17 @@ Fingerprint = tuple[int, int]  # an offset, and a checksum of its record
 
 
 def lacks_history(position: StoredPosition) -> bool:
+    """Return whether a position lacks a topic id or a leader epoch, so that only a fingerprint can verify it."""
     return position.topic_id == NO_TOPIC_ID.hex or position.epoch == NO_EPOCH
 
 
 def fingerprint_of(record: Message) -> Fingerprint:
+    """Return a record's offset, and the checksum of its timestamp, key and value."""
     return record.offset() or 0, zlib.crc32(b"%d %b %b" % (record.timestamp()[1], record.key() or b"", record.value() or b""))
 
 
 def replaced(admin: Admin, topic: str, known: Mapping[int, Fingerprint]) -> list[int]:
-    """The partitions that have another record at the offset, or end before it. Raises AdminError."""
+    """Return the partitions that have another record at their fingerprint's offset, or end before it. Raises AdminError."""
     if not known:
         return []
     offsets = {TopicPartition(topic, number): offset for number, (offset, _) in known.items()}

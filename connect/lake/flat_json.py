@@ -1,4 +1,4 @@
-"""A short cut for the most common records: JSON objects without nesting whose fields have their columns already.
+"""A fast path for the most common records: JSON objects without nesting whose fields have their columns already.
 
 Arrow's reader is several times as fast as Python's, but it reads text as a decimal, lets decimals overflow, and does not know
 where a record ends. It is used only if none of that can happen, so its result is that of `arrays.columns_of`.
@@ -21,7 +21,7 @@ PLAIN_NAME = re.compile(r"\w[\w .-]*", re.ASCII)
 
 
 def flat_columns(kind: Kind, values: Sequence[Any]) -> list[pa.Array] | None:
-    """An array for each field, or None if the short cut does not apply."""
+    """Parse flat JSON objects with Arrow's reader into one array per field, or return None if that might be inexact."""
     fields = fields_of(kind)
     decimals = [name for name, one in fields.items() if isinstance(one, str) and one.startswith("decimal")]
     if not fields or not all(values) or not all(map(PLAIN_NAME.fullmatch, decimals)):
@@ -47,7 +47,7 @@ def flat_columns(kind: Kind, values: Sequence[Any]) -> list[pa.Array] | None:
 
 
 def _are_plain_numbers(text: bytes, name: str, scale: int) -> bool:
-    """Whether each value of a field is null, or a number without an exponent and with digits that its column can hold."""
+    """Return whether each value of a field is null, or a number without an exponent and with digits that its column can hold."""
     # The search is fastest for a literal name, but JSON may write each letter as an escape.
     key = "".join(rf"(?:{one}|\\u(?i:{ord(one):04x}))" for one in name) if b"\\" in text else name
     other = rf"[^-\dn\s]|-\D|-?[\d.]*[eE]|-?\d{{{DIGITS - scale + 1}}}|-?\d*\.\d{{{scale + 1}}}"

@@ -22,12 +22,18 @@ DECODER = json.JSONDecoder(parse_float=Decimal, parse_constant=_no_constant)
 
 
 def loads(data: bytes) -> Any:
-    """Raises ValueError, ArithmeticError or RecursionError."""
+    """Parse JSON, with fractions as exact Decimals and without NaN or Infinity.
+
+    Raises ValueError, ArithmeticError or RecursionError.
+    """
     return DECODER.decode(data.decode(json.detect_encoding(data)))
 
 
 def all_objects(values: Sequence[Any]) -> list[dict[str, Any]] | None:
-    """As `loads` in half of its time. None unless each value is an object in UTF-8 without blanks around it."""
+    """Parse many JSON objects, twice as fast as `loads`.
+
+    Returns None unless each value is an object in UTF-8 without blanks around it.
+    """
     try:
         texts = list(map(bytes.decode, values))
         objects, ends = zip(*map(DECODER.raw_decode, texts), strict=True)
@@ -37,7 +43,10 @@ def all_objects(values: Sequence[Any]) -> list[dict[str, Any]] | None:
 
 
 class JsonFields:
-    """The schema gives the types of columns. Fields that it does not name get theirs as in plain JSON."""
+    """A reader of JSON records that derives column types from their JSON Schema.
+
+    Fields that it does not name get theirs as in plain JSON.
+    """
 
     def __init__(self, text: str, used: Mapping[str, str]) -> None:
         self._documents = {name: json.loads(other) for name, other in used.items()}
@@ -52,6 +61,10 @@ class JsonFields:
         return value if self._is_record and type(value) is dict else {"value": value}, self._columns
 
     def _kind(self, schema: Any, document: Any, within: tuple[int, ...]) -> Kind:
+        """Return the kind for a schema, including its references and combinations.
+
+        `within` has the ids of the enclosing schemas.
+        """
         self._steps += 1
         if not isinstance(schema, dict):
             return None
@@ -67,6 +80,7 @@ class JsonFields:
         return merged(kind, _either(choices))
 
     def _own(self, schema: dict[str, Any], document: Any, within: tuple[int, ...]) -> Kind:
+        """Return the kind that a schema's own `type` describes, without `$ref`, `allOf`, `oneOf` and `anyOf`."""
         named = schema.get("type", "object" if "properties" in schema else [])
         kinds: list[Kind] = []
         for name in named if isinstance(named, list) else [named]:
@@ -82,7 +96,10 @@ class JsonFields:
         return _either(kinds)
 
     def _target(self, reference: str, document: Any) -> tuple[Any, Any]:
-        """A schema and its document. A reference that is no JSON pointer leaves the type to the values."""
+        """Resolve a `$ref`, and return the schema with its document.
+
+        A reference that is no JSON pointer leaves the type to the values.
+        """
         name, _, pointer = reference.partition("#")
         found = document = self._documents.get(name) if name else document
         if pointer and not pointer.startswith("/"):
@@ -93,7 +110,7 @@ class JsonFields:
 
 
 def _either(choices: list[Kind]) -> Kind:
-    """One kind for values of any of these."""
+    """Return one kind that holds values of any of these kinds."""
     known = [one for one in choices if one is not None]
     if all(one == known[0] for one in known):
         return known[0] if known else None

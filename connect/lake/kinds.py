@@ -31,22 +31,26 @@ def is_numeric(kind: str) -> bool:
 
 
 def fields_of(kind: Kind) -> dict[str, Kind]:
+    """Return the kind of each field of an object kind; an empty dict for any other kind."""
     return kind.get("fields", {}) if isinstance(kind, dict) else {}
 
 
 def of_fields(fields: dict[str, Kind]) -> Kind:
-    """Parquet has no struct without fields."""
+    """Return the kind of an object with the fields whose kinds are known, or None: Parquet has no struct without fields."""
     known = {name: kind for name, kind in fields.items() if kind is not None}
     return {"fields": known} if known else None
 
 
 def of_items(form: str, item: Kind) -> Kind:
-    """A list or a map."""
+    """Return the kind of a list or map (`form`) of such items, or None if the item's kind is unknown."""
     return None if item is None else {form: item}
 
 
 def merged(old: Kind, new: Kind) -> Kind:
-    """With the fields of both. Where they differ the old kind stays, and each value decides whether it fits."""
+    """Return a kind with the fields of both kinds.
+
+    Where they differ the old kind stays, and each value decides whether it fits.
+    """
     if not (isinstance(old, dict) and isinstance(new, dict) and old.keys() == new.keys()):
         return new if old is None else old
     if "fields" not in old:
@@ -56,14 +60,14 @@ def merged(old: Kind, new: Kind) -> Kind:
 
 
 def retyped(kind: Kind, changes: Mapping[str, str]) -> Kind:
-    """With other scalar types, at any depth."""
+    """Return the kind with its scalar types replaced according to `changes`, at any depth."""
     if isinstance(kind, dict):
         return {name: retyped(one, changes) for name, one in kind.items()}
     return kind and changes.get(kind, kind)
 
 
 def leaves(kind: Kind, path: str = "") -> Iterator[tuple[str, str]]:
-    """The path and the type of each scalar column, such as ("lines[].price", "long")."""
+    """Yield the path and the type of each scalar column, such as ("lines[].price", "long")."""
     if isinstance(kind, str):
         yield path.removeprefix("."), kind
     elif kind and "fields" not in kind:
@@ -73,7 +77,10 @@ def leaves(kind: Kind, path: str = "") -> Iterator[tuple[str, str]]:
 
 
 def check_width(kind: Kind) -> None:
-    """Raises TooLarge. Keys have a limit of their own. A full table still has room for the column of the remaining fields."""
+    """Raise TooLarge if the kind has too many columns.
+
+    Keys have a limit of their own. A full table still has room for the column of the remaining fields.
+    """
     paths = [path for path, _ in leaves(kind) if path != REST and path not in OF_KEY]
     of_keys = sum(path.startswith(KEY_FIELDS) for path in paths)
     if of_keys > KEY_COLUMNS_MAX or len(paths) - of_keys > COLUMNS_MAX:
@@ -81,13 +88,16 @@ def check_width(kind: Kind) -> None:
 
 
 def check_cells(objects: int, fields: int) -> None:
-    """Raises TooLarge."""
+    """Raise TooLarge if the number of objects times the number of fields exceeds CELLS_MAX."""
     if objects * fields > CELLS_MAX:
         raise TooLarge
 
 
 def column_names(fields: Iterable[str], reserved: Iterable[str] = ()) -> list[str]:
-    """Names that each query engine accepts, and that differ by more than their case. A later field gets a number."""
+    """Return a column name for each field that all query engines accept.
+
+    Names differ by more than their case: a later field with a name that is taken gets a number.
+    """
     taken, names = set(reserved), []
     for field in fields:
         name = plain = re.sub(r"^(?=\d)|^$", "_", "".join(one if one.isalpha() or one.isdecimal() else "_" for one in field))

@@ -27,29 +27,38 @@ METADATA_COLUMNS = (  # "Reserved Field IDs" in Iceberg's specification
 
 @dataclass(frozen=True, slots=True)
 class Layout:
+    """The rules for a table's column names and types: plain, or portable to Iceberg's Java library and Spark."""
+
     is_portable: bool
 
     @property
     def partition(self) -> str:
+        """The name of the column with the Kafka partition."""
         return "_kafka_partition" if self.is_portable else "_partition"
 
     def names(self, kind: Kind) -> dict[str, str]:
-        """The column of each field."""
+        """Return the column name for each top-level field."""
         reserved = [*OF_RECORD.names, self.partition, *(METADATA_COLUMNS if self.is_portable else ())]
         return dict(zip(fields_of(kind), column_names(fields_of(kind), reserved), strict=True))
 
     def of_rows(self, kind: Kind) -> pa.Schema:
+        """Return the Arrow schema of the table of rows: the fields of `kind`, then the record's metadata."""
         fields = zip(self.names(kind).values(), map(type_of, fields_of(kind).values()), strict=True)
         return pa.schema([*fields, *self._named(OF_RECORD)])
 
     def of_rejected(self) -> pa.Schema:
+        """Return the Arrow schema of the table of rejected records."""
         return self._named(OF_REJECTED)
 
     def storable(self, kind: Kind) -> Kind:
-        """The kind for new columns. Spark refuses a table that has a column of the type `time`."""
+        """Return the kind with which new columns are created: `time` becomes text in a portable table.
+
+        Spark refuses a table that has a column of the type `time`.
+        """
         return retyped(kind, {"time": TIME_AS_TEXT}) if self.is_portable else kind
 
     def _named(self, schema: pa.Schema) -> pa.Schema:
+        """Return the schema with this layout's name for the partition column."""
         return schema.set(0, schema.field(0).with_name(self.partition))
 
 

@@ -13,7 +13,10 @@ ATTEMPTS_MAX = 50  # a running capture may win each of them
 
 @dataclass(frozen=True, slots=True)
 class Migration:
-    """`times` has the fields of the type `time`. Iceberg cannot change that type without new files."""
+    """The report on a table's migration to the portable layout.
+
+    `times` has the fields of the type `time`. Iceberg cannot change that type without new files.
+    """
 
     topic: str
     renamed: dict[str, str]
@@ -21,12 +24,16 @@ class Migration:
 
 
 def renames(kind: Kind) -> dict[str, str]:
+    """Return the new name of each column whose name differs between the plain and the portable layout."""
     pairs = zip(PLAIN.of_rows(kind).names, PORTABLE.of_rows(kind).names, strict=True)
     return {old: new for old, new in pairs if old != new}
 
 
 def migrate(lake: Lake, topic: str, *, validate_only: bool = False) -> Migration:
-    """One commit without rows, so a running capture loses its next commit, and reads the new layout. Raises AdminError."""
+    """Convert a topic's table to the lake's layout, and return what changes.
+
+    This is one commit without rows, so a running capture loses its next commit, and then reads the new layout. Raises AdminError.
+    """
     table = lake.table(topic)
     state = _checked(table.read(), topic)
     times = [path for path, kind in leaves(state.kind) if kind == "time" and lake.layout.is_portable]
@@ -43,6 +50,7 @@ def migrate(lake: Lake, topic: str, *, validate_only: bool = False) -> Migration
 
 
 def _checked(state: State | None, topic: str) -> State:
+    """Return the state if it exists, belongs to this topic and has known offsets. Raises LakeError otherwise."""
     if state is None or state.topic != topic:
         raise LakeError(f"topic {topic!r} has no table in this destination")
     state.check_offsets()

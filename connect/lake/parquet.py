@@ -23,6 +23,8 @@ OWN = "_capture"
 
 
 class ParquetLake:
+    """A destination that stores each topic as a folder of plain Parquet files."""
+
     layout = PLAIN
 
     def __init__(self, store: Store) -> None:
@@ -36,7 +38,7 @@ class ParquetLake:
 
 
 class ParquetTable:
-    """Implements `Table`."""
+    """The Parquet files and the commit log of one topic. Implements `Table`."""
 
     def __init__(self, store: Store, topic: str) -> None:
         self._store, self._topic = store, topic
@@ -86,10 +88,10 @@ class ParquetTable:
         self._store.update(f"{self._topic}/{OWN}", files)
 
     def maintain(self, maintenance: Maintenance) -> None:
-        """Nothing: a directory cannot replace several files at once, so a reader would see rows twice or not at all."""
+        """Do nothing: a directory cannot replace several files at once, so a reader would see rows twice or not at all."""
 
     def _check_store(self) -> None:
-        """Some servers ignore the condition of a put."""
+        """Raise LakeError if the store ignores conditional writes, as some servers do."""
         if all(self._store.create(f"{self._topic}/{OWN}/probe", uuid.uuid4().bytes) for _ in range(2)):
             raise LakeError(
                 f"{self._store.url} ignores conditional writes, so two sinks could write a record twice: use --format iceberg"

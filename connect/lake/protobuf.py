@@ -27,6 +27,8 @@ TIMESTAMP, WRAPPERS, LIKE_JSON = "google.protobuf.Timestamp", "google/protobuf/w
 
 
 class ProtobufFields:
+    """A reader that decodes records of one Protobuf schema into fields and their column types."""
+
     def __init__(self, text: str, used: Mapping[str, str]) -> None:
         self._file = ProtobufSchema(text, used.items()).file
         self._kinds: dict[str, Kind] = {}
@@ -65,7 +67,7 @@ def _kind(field: Any, within: tuple[str, ...]) -> Kind:
 
 
 def _record(message: Any) -> dict[str, Any]:
-    """A field that cannot be absent has its default value."""
+    """Convert a Protobuf message to a dict of its fields. A field that cannot be absent has its default value."""
     found = {
         field.name: _field_value(field, getattr(message, field.name))
         for field in message.DESCRIPTOR.fields
@@ -99,5 +101,5 @@ def _is_map(field: Any) -> bool:
 
 
 def _is_repeated(field: Any) -> bool:
-    """Version 7 of the library has no `label`, and version 5 no `is_repeated`."""
+    """Return whether the field is repeated. Version 7 of the library has no `label`, and version 5 no `is_repeated`."""
     return bool(field.is_repeated if hasattr(field, "is_repeated") else field.label == field.LABEL_REPEATED)

@@ -1,4 +1,4 @@
-"""The directory or the bucket of a capture, for code that waits."""
+"""Blocking access to the directory or the bucket of a capture, and the encoding of Parquet files."""
 
 import asyncio
 import threading
@@ -22,7 +22,10 @@ PARQUET_OPTIONS = {"compression": "zstd", "write_page_checksum": True, "data_pag
 
 
 class Store:
-    """Files appear whole and durably, or not at all. Each method raises StoreFailure. Several threads may use it."""
+    """A blocking client of a directory or an object store.
+
+    Files appear whole and durably, or not at all. Each method raises StoreFailure. Several threads may use it.
+    """
 
     def __init__(self, url: str) -> None:
         try:
@@ -51,7 +54,7 @@ class Store:
         self._call(self._objects.put(key, data))
 
     def create(self, key: str, data: bytes) -> bool:
-        """False if the file has another content. A request that is sent again finds its own."""
+        """Create a file unless it exists, and return whether it now has this content. A retried request thus succeeds."""
         try:
             self._call(self._objects.put(key, data, create_only=True))
         except ObjectExists:
@@ -69,19 +72,22 @@ class Store:
             self._call(self._objects.delete_many(ordered[start : start + PAGE_KEYS_MAX]))
 
     def update(self, folder: str, files: dict[str, bytes]) -> None:
-        """Write those of the files that have another content."""
+        """Write those of the files that are missing from the folder or have another content."""
         for name, data in files.items():
             if self.get(f"{folder}/{name}") != data:
                 self.put(f"{folder}/{name}", data)
 
     def older_than(self, folder: str, age_ms: int) -> list[str]:
-        """The keys at any depth. The age counts from the newest file if this machine's clock is ahead of it."""
+        """Return the keys of the files below the folder that are older than `age_ms`.
+
+        The age counts from the newest file if this machine's clock is ahead of it.
+        """
         found = self._call(self._objects.list(folder))
         now_ms = min(time.time() * 1000, max((one.modified_ms for one in found), default=0))
         return [one.key for one in found if one.modified_ms < now_ms - age_ms]
 
     def names(self, folder: str) -> list[str]:
-        """The files at any depth, in order."""
+        """Return the sorted paths of all files below the folder, relative to it."""
         return [one.key.removeprefix(f"{folder}/") for one in self._call(self._objects.list(folder))]
 
     def folders(self) -> list[str]:
@@ -102,7 +108,9 @@ def parquet_bytes(rows: pa.Table) -> bytes:
 
 
 def parquet_of(schema: pa.Schema, groups: Callable[[], Iterable[pa.Table]], described: list[str] | None = None) -> bytes:
-    """`described` names the columns with statistics, if not all have them.
+    """Encode the tables that `groups` yields as one Parquet file.
+
+    `described` names the columns with statistics, if not all have them.
 
     Statistics omit NaN, so DuckDB's filters would miss it. At the first NaN, the file is begun again without those of doubles.
     """
@@ -117,7 +125,10 @@ def parquet_of(schema: pa.Schema, groups: Callable[[], Iterable[pa.Table]], desc
 
 
 def _has_nan(array: pa.Array) -> bool:
-    """Filters use no statistics inside lists and maps."""
+    """Return whether a float array, or a field of a struct array, contains NaN.
+
+    Filters use no statistics inside lists and maps.
+    """
     if pa.types.is_struct(array.type):
         return any(map(_has_nan, array.flatten()))
     return bool(pa.types.is_floating(array.type) and pc.is_nan(array).true_count)

@@ -9,6 +9,8 @@ from .kinds import DIGITS, OWN, Kind, column_names, fields_of
 
 
 class Dialect(NamedTuple):
+    """The SQL syntax in which query engines differ: the quote character, expression templates and function names."""
+
     quote: str
     last_not_null: str
     list_of: str
@@ -27,6 +29,8 @@ ENGINES = {
 
 
 class Column(NamedTuple):
+    """A column of a view: its name, its SQL expression and its type."""
+
     name: str
     sql: str
     kind: Kind
@@ -34,20 +38,20 @@ class Column(NamedTuple):
 
 
 def inside(column: Column, dialect: Dialect) -> dict[str, Column]:
-    """The column of each field of a struct."""
+    """Return the column for each field of a struct column."""
     fields = fields_of(column.kind)
     names = zip(fields, column_names(fields), strict=True)
     return {field: Column(name, f"{column.sql}.{dialect.quoted(name)}", fields[field]) for field, name in names}
 
 
 def joined(struct: Column, dialect: Dialect) -> list[Column]:
-    """One column for each field and its siblings."""
+    """Return the columns of a struct, with each field and its siblings combined into one column."""
     families = _families(struct, dialect)
     return [_union(name, family, dialect) for name, family in zip(column_names(families), families.values(), strict=True)]
 
 
 def identity(key: Column, dialect: Dialect) -> list[str]:
-    """Expressions that stay equal when the database changes the type of a key."""
+    """Return SQL expressions that identify a key, and stay equal when the database changes the key's type."""
     parts = []
     for family in _families(key, dialect).values():
         union = _union("", family, dialect)
@@ -56,7 +60,7 @@ def identity(key: Column, dialect: Dialect) -> list[str]:
 
 
 def _families(struct: Column, dialect: Dialect) -> dict[str, list[Column]]:
-    """The column of each field, followed by its siblings."""
+    """Group the columns of a struct by field: the field's own column, followed by its siblings."""
     families = defaultdict[str, list[Column]](list)
     for field, column in inside(struct, dialect).items():
         original, _, end = field.rpartition(OWN)
@@ -68,6 +72,7 @@ def _families(struct: Column, dialect: Dialect) -> dict[str, list[Column]]:
 
 
 def _union(name: str, family: list[Column], dialect: Dialect) -> Column:
+    """Combine a field's column and its siblings into one column, of a common type if there is one."""
     first, *siblings = family
     if not siblings:
         return first._replace(name=name)

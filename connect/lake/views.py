@@ -17,22 +17,28 @@ UNORDERED = "a row has the same time as a TRUNCATE, so their order is unknown: u
 
 
 def view_files(state: State) -> dict[str, bytes]:
-    """The contents by the names of the files."""
+    """Return the SQL of the table's current-state view for each query engine, by file name."""
     return {f"current.{engine}.sql": _View(state, dialect).text().encode() for engine, dialect in ENGINES.items()}
 
 
 def mixes_formats(kind: Kind) -> bool:
-    """The two formats differ in their keys and types, so no view can combine them."""
+    """Return whether a table has change events both with and without Kafka Connect's envelope.
+
+    The two formats differ in their keys and types, so no view can combine them.
+    """
     return _is_change(kind) and _is_change(fields_of(kind).get("payload"))
 
 
 def _is_change(kind: Kind) -> bool:
+    """Return whether a kind has the fields of a Debezium change event."""
     fields = fields_of(kind)
     has_source = fields.get("source") == "json" or bool(fields_of(fields.get("source")))
     return fields.get("op") == "string" and has_source and ("after" in fields or "before" in fields)
 
 
 class _View:
+    """The generator of one table's current-state view in one SQL dialect."""
+
     def __init__(self, state: State, dialect: Dialect) -> None:
         self._state, self._dialect, self._partition = state, dialect, state.layout.partition
         self._quoted, self._name = dialect.quoted, f"{table_name(state.topic)}_current"
@@ -51,6 +57,7 @@ class _View:
         return f"CREATE OR REPLACE TEMPORARY VIEW {self._quoted(self._name)} AS\n{query};\n"
 
     def _of_records(self) -> str:
+        """Return the query for the latest record of each key, unless that is a tombstone."""
         names = ", ".join(map(self._quoted, self._state.layout.of_rows(self._state.kind).names))
         rank, newest = self._quoted("row rank"), self._quoted("row time")
         return f"""SELECT {names} FROM (
@@ -63,7 +70,10 @@ class _View:
 ) WHERE {rank} = 1 AND NOT _tombstone"""
 
     def _of_changes(self, event: dict[str, Column]) -> str:
-        """A tombstone has the time of the deletion before it. If compaction has removed that, it has its record's time."""
+        """Return the query for the current row of each key in a table of change events.
+
+        A tombstone has the time of the deletion before it. If compaction has removed that, it has its record's time.
+        """
         op, image, source = event["op"].sql, event.get("after") or event["before"], inside(event["source"], self._dialect)
         position = next((source[one].sql for one in LOG_POSITIONS if one in source), "CAST(NULL AS BIGINT)")
         sent = f"CAST({self._dialect.milliseconds}(_timestamp) AS DECIMAL(19, 0)) * 1000000 + 999999"
@@ -108,7 +118,10 @@ SELECT {results}
 FROM {versions} WHERE {unless_in_doubt} {is_current} END"""
 
     def _keyed(self, *, joins_siblings: bool) -> str:
-        """The bytes of a key change with its schema, so its fields identify a row. Older rows may have only the bytes."""
+        """Return the query for the rows that have a key, with an added column that identifies the key.
+
+        The bytes of a key change with its schema, so its fields identify a row. Older rows may have only the bytes.
+        """
         fields, key, condition = "_key", self._columns.get(KEY_FIELDS), "_key IS NOT NULL"
         if key and not any("[]" in path for path, _ in leaves(key.kind)):
             value = f"{self._dialect.struct}({', '.join(identity(key, self._dialect))})" if joins_siblings else key.sql
@@ -118,6 +131,7 @@ FROM {versions} WHERE {unless_in_doubt} {is_current} END"""
         return f"SELECT *, {fields} AS {self._key_fields} FROM {self._table} WHERE {condition}"
 
     def _checked(self, column: Column) -> str:
+        """Return the SQL for a column's value, which fails if the latest row has a value that the column cannot express."""
         if not column.is_lost:
             return self._carried(column)
         error = self._error(f"no type holds all values of the column {column.name}: write the topic again with --column")
@@ -129,7 +143,7 @@ FROM {versions} WHERE {unless_in_doubt} {is_current} END"""
         return f"{self._dialect.error}('{self._name}: {cause}')"
 
     def _carried(self, column: Column) -> str:
-        """The value, or the earlier one for which a placeholder stands."""
+        """Return the SQL for a column's value, or for the earlier value if an update has a placeholder for an unchanged one."""
         match column.kind:
             case "string":
                 placeholder = f"'{UNAVAILABLE}'"
