@@ -62,9 +62,9 @@ def columns_of(kind: Kind, records: Sequence[dict[str, Any]], path: str = "") ->
     fields = fields_of(kind)
     check_cells(len(records), len(fields))
     for name in set().union(*records) - fields.keys():
-        if any(one.get(name) is not None for one in records):
+        if any(record.get(name) is not None for record in records):
             raise Mismatch(f"the field {path + name!r} has no column")
-    return [_array(one, list(map(dict.get, records, repeat(name))), path + name) for name, one in fields.items()]
+    return [_array(field_kind, list(map(dict.get, records, repeat(name))), path + name) for name, field_kind in fields.items()]
 
 
 def fits(kind: str, value: Any) -> bool:
@@ -82,10 +82,10 @@ def widened(array: pa.Array, *, old: Kind, new: Kind) -> pa.Array:
     if not any(kind == "double" != before.get(path, kind) for path, kind in leaves(new)):
         return array.cast(type_of(new))
     as_text = type_of(retyped(old, dict.fromkeys(("long", FRACTION), "string")))  # Arrow rounds correctly only from text
-    found = array.cast(as_text).cast(type_of(new))
-    if found.cast(as_text).cast(array.type) != array:
+    result = array.cast(as_text).cast(type_of(new))
+    if result.cast(as_text).cast(array.type) != array:
         raise ValueError("a number is no double")
-    return found
+    return result
 
 
 def _array(kind: Any, values: list[Any], path: str) -> pa.Array:
@@ -96,11 +96,11 @@ def _array(kind: Any, values: list[Any], path: str) -> pa.Array:
         return _scalars(kind, values, types, path)
     expected = list if "list" in kind else dict
     if types - {expected}:
-        wrong = next(one for one in values if type(one) not in (expected, NoneType))
+        wrong = next(value for value in values if type(value) not in (expected, NoneType))
         raise _mismatch(path, wrong, "list" if expected is list else "object")
-    mask = pa.array([one is None for one in values], pa.bool_()) if has_nulls else None
+    mask = pa.array([value is None for value in values], pa.bool_()) if has_nulls else None
     if has_nulls:
-        values = [one or EMPTY for one in values]
+        values = [value or EMPTY for value in values]
     if "fields" in kind:
         return pa.StructArray.from_arrays(columns_of(kind, values, f"{path}."), fields=list(type_of(kind)), mask=mask)
     offsets = pa.array(accumulate(map(len, values), initial=0), pa.int32())
@@ -112,11 +112,12 @@ def _array(kind: Any, values: list[Any], path: str) -> pa.Array:
 
 
 def _scalars(kind: str, values: list[Any], types: set[type], path: str) -> pa.Array:
-    wanted, exact = type_of(kind), values
+    wanted = type_of(kind)
+    exact = values
     try:
         if types - {AS_THEY_ARE.get(kind)}:
             convert = _conversion(kind)
-            exact = [None if one is None else convert(one) for one in values]
+            exact = [None if value is None else convert(value) for value in values]
         return pa.array(exact, wanted)
     except (ValueError, TypeError, ArithmeticError):
         raise _mismatch(path, values[0] if len(values) == 1 else values, kind) from None
@@ -125,7 +126,7 @@ def _scalars(kind: str, values: list[Any], types: set[type], path: str) -> pa.Ar
 @cache
 def _conversion(kind: str) -> Callable[[Any], Any]:
     """Return the function that converts a value exactly to this scalar type, or raises an error."""
-    return CONVERSIONS.get(kind, _refused) if kind in TYPES else _decimal_with(type_of(kind).scale)
+    return CONVERSIONS.get(kind, _refused) if kind in TYPES else _decimal_converter(type_of(kind).scale)
 
 
 def _mismatch(path: str, value: Any, kind: str) -> Mismatch:
@@ -144,8 +145,9 @@ def _number(value: Any) -> Decimal:
     return Decimal(repr(value) if type(value) is float else value)
 
 
-def _decimal_with(scale: int) -> Callable[[Any], Decimal]:
-    unit, quantize = Decimal(1).scaleb(-scale), EXACT.quantize
+def _decimal_converter(scale: int) -> Callable[[Any], Decimal]:
+    unit = Decimal(1).scaleb(-scale)
+    quantize = EXACT.quantize
     return lambda value: quantize(value if type(value) is Decimal else _finite(value), unit)
 
 
@@ -168,13 +170,13 @@ def _double(value: Any) -> float:
     """
     if type(value) is float:
         return value
-    found = float(number := _number(value))
-    if not math.isfinite(found) or number not in (Decimal(repr(found)), Decimal(f"{found:.17g}")):
+    double = float(number := _number(value))
+    if not math.isfinite(double) or number not in (Decimal(repr(double)), Decimal(f"{double:.17g}")):
         raise ValueError
-    return found
+    return double
 
 
-def _moment(wanted: Any, *, has_zone: bool = False) -> Callable[[Any], Any]:
+def _time_converter(wanted: Any, *, has_zone: bool = False) -> Callable[[Any], Any]:
     """Return a converter to the date or time class `wanted`. Text is read as ISO 8601. No time zone is assumed or dropped."""
 
     def convert(value: Any) -> Any:
@@ -191,11 +193,11 @@ def json_text(value: Any) -> str:
     """Serialize a value as compact JSON. Numbers keep their digits. Bytes are text in Latin-1, as in Avro's JSON."""
     match value:
         case dict():
-            return "{" + ",".join(f"{json_text(str(name))}:{json_text(one)}" for name, one in value.items()) + "}"
+            return "{" + ",".join(f"{json_text(str(name))}:{json_text(inner)}" for name, inner in value.items()) + "}"
         case list():
             return "[" + ",".join(map(json_text, value)) + "]"
-        case (name, one):  # the branch of a union of Avro
-            return json_text({name: one})
+        case (name, inner):  # the branch of a union of Avro
+            return json_text({name: inner})
         case Decimal():
             return str(value)
         case bytes():
@@ -212,9 +214,9 @@ CONVERSIONS: dict[str, Callable[[Any], Any]] = {
     "long": _long,
     "double": _double,
     "json": lambda value: json_text(value).encode(errors="backslashreplace"),  # half of a surrogate pair becomes its escape
-    "date": _moment(date),
-    "time": _moment(time),
-    TIME_AS_TEXT: lambda value: _moment(time)(value).isoformat("microseconds"),
-    "timestamp": _moment(datetime),
-    "timestamptz": _moment(datetime, has_zone=True),
+    "date": _time_converter(date),
+    "time": _time_converter(time),
+    TIME_AS_TEXT: lambda value: _time_converter(time)(value).isoformat("microseconds"),
+    "timestamp": _time_converter(datetime),
+    "timestamptz": _time_converter(datetime, has_zone=True),
 }

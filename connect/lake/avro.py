@@ -59,24 +59,25 @@ class AvroFields:
     def read(self, data: bytes) -> tuple[dict[str, Any], Kind]:
         data = self._parsed.readable(data)
         source = io.BytesIO(data)
-        found: Any = fastavro.schemaless_reader(source, self._parsed.schema, None, True, True)
+        record: Any = fastavro.schemaless_reader(source, self._parsed.schema, None, True, True)
         if source.tell() != len(data):
             raise ValueError(f"{len(data) - source.tell()} bytes follow the data")
-        return found["value"] or {} if self._is_record else found, self._columns
+        return record["value"] or {} if self._is_record else record, self._columns
 
     def _kind(self, schema: Any, within: tuple[str, ...]) -> Kind:
         if isinstance(schema, list):
-            branches = [one for one in schema if (one["type"] if isinstance(one, dict) else one) != "null"]
+            branches = [branch for branch in schema if (branch["type"] if isinstance(branch, dict) else branch) != "null"]
             return self._kind(branches[0], within) if len(branches) == 1 else "json"
         if isinstance(schema, str):
             return PLAIN[schema] if schema in PLAIN else self._kind(self._parsed.names[schema], within)
-        form, logical = schema["type"], schema.get("logicalType")
+        form = schema["type"]
+        logical = schema.get("logicalType")
         if _is_decimal(schema):
             return f"decimal({schema.get('scale', 0)})" if schema["precision"] <= DIGITS else "json"
         if form in ("record", "error"):
             if schema["name"] in within or len(within) >= DEPTH_MAX // 2 or not schema["fields"]:
                 return "json"
-            return of_fields({one["name"]: self._kind(one["type"], (*within, schema["name"])) for one in schema["fields"]})
+            return of_fields({field["name"]: self._kind(field["type"], (*within, schema["name"])) for field in schema["fields"]})
         if form == "array":
             return of_items("list", self._kind(schema["items"], within))
         if form == "map":
@@ -94,8 +95,8 @@ def _keep_values(schema: Any) -> None:
     if isinstance(schema, list):
         if "bytes" in schema and "string" in schema:  # they would look alike in JSON
             schema[schema.index("bytes")] = {"type": "bytes", "logicalType": "quorumlog-branch"}
-        for one in schema:
-            _keep_values(one)
+        for element in schema:
+            _keep_values(element)
     elif isinstance(schema, dict):
         if _is_decimal(schema):
             schema["precision"] = UNROUNDED

@@ -57,9 +57,13 @@ def as_declared(wanted: Kind, *, typed: Any, given: Any) -> Any:
         may_be_misread = is_numeric(wanted) and type(given) is str  # base64 can consist of digits
         return typed if may_be_misread or fits(wanted, typed) else given
     if type(typed) is list:
-        return [as_declared(wanted.get("list", wanted), typed=one, given=raw) for one, raw in zip(typed, given, strict=True)]
+        return [
+            as_declared(wanted.get("list", wanted), typed=element, given=raw) for element, raw in zip(typed, given, strict=True)
+        ]
     if type(typed) is dict:
-        return {name: as_declared(fields_of(wanted).get(name), typed=one, given=given.get(name)) for name, one in typed.items()}
+        return {
+            name: as_declared(fields_of(wanted).get(name), typed=value, given=given.get(name)) for name, value in typed.items()
+        }
     return given
 
 
@@ -72,31 +76,33 @@ def reading_of(schema: dict[str, Any]) -> Reading | None:
 
 
 def _reading(schema: dict[str, Any]) -> Reading:
-    if (name := schema.get("name")) in NAMED:
+    name = schema.get("name")
+    if name in NAMED:
         return NAMED[name]
     if name == f"{CONNECT}.Decimal":
         scale = int(schema["parameters"]["scale"])
         return Reading(f"decimal({max(0, scale)})" if scale <= DIGITS else "json", partial(_decimal, scale=scale))
     match schema["type"]:
         case "struct":
-            fields = {str(one["field"]): _reading(one) for one in schema["fields"]}
-            converted = {name: one for name, one in fields.items() if one.convert}
-            return Reading(of_fields({name: one.kind for name, one in fields.items()}), partial(_struct, converted))
+            fields = {str(field["field"]): _reading(field) for field in schema["fields"]}
+            converted = {name: reading for name, reading in fields.items() if reading.convert}
+            return Reading(of_fields({name: reading.kind for name, reading in fields.items()}), partial(_struct, converted))
         case "array":
             item = _reading(schema["items"])
             return Reading(of_items("list", item.kind), lambda given: list(map(item.value, list.copy(given))))
         case "map" if schema["keys"]["type"] == "string":
             item = _reading(schema["values"])
-            return Reading(of_items("map", item.kind), lambda given: {key: item.value(one) for key, one in given.items()})
+            return Reading(of_items("map", item.kind), lambda given: {key: item.value(value) for key, value in given.items()})
         case "map":
-            keys, item = _reading(schema["keys"]), _reading(schema["values"])
-            return Reading("json", lambda given: [[keys.value(key), item.value(one)] for key, one in list.copy(given)])
-        case other:
-            return PLAIN[other]
+            keys = _reading(schema["keys"])
+            item = _reading(schema["values"])
+            return Reading("json", lambda given: [[keys.value(key), item.value(value)] for key, value in list.copy(given)])
+        case type_name:
+            return PLAIN[type_name]
 
 
 def _struct(fields: dict[str, Reading], given: dict[str, Any]) -> dict[str, Any]:
-    return given | {name: one.value(given.get(name)) for name, one in fields.items()}
+    return given | {name: reading.value(given.get(name)) for name, reading in fields.items()}
 
 
 def _decimal(value: str, scale: int) -> Decimal:

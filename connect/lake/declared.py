@@ -13,7 +13,7 @@ from .kinds import DIGITS, FRACTION, SCALARS, Kind, fields_of, merged, of_fields
 
 def declared(columns: Iterable[tuple[str, str]]) -> Kind:
     """Build the kind that `--column` options declare, from pairs such as ("lines[].price", "decimal(2)"). Raises InvalidInput."""
-    found: Kind = None
+    declarations: Kind = None
     for path, name in columns:
         kind: Kind = FRACTION if name == "decimal" else name
         if kind not in (*SCALARS, *(f"decimal({scale})" for scale in range(DIGITS + 1))):
@@ -23,13 +23,13 @@ def declared(columns: Iterable[tuple[str, str]]) -> Kind:
             kind = {"list": kind}
         for step in reversed(steps):
             kind = {"fields": {step.replace("[]", ""): kind}}
-        found = merged(found, kind)
-    return found
+        declarations = merged(declarations, kind)
+    return declarations
 
 
 def own_columns(wanted: Kind) -> dict[str, Kind]:
     """Return the declarations for an object's own fields, without those for nested objects."""
-    return {name: one for name, one in fields_of(wanted).items() if not fields_of(one)}
+    return {name: declaration for name, declaration in fields_of(wanted).items() if not fields_of(declaration)}
 
 
 def overridden(kind: Kind, wanted: Kind) -> Kind:
@@ -41,7 +41,7 @@ def overridden(kind: Kind, wanted: Kind) -> Kind:
     if kind and "fields" not in kind:
         ((form, item),) = kind.items()
         return of_items(form, overridden(item, wanted))
-    nested = {name: overridden(one, fields_of(wanted).get(name)) for name, one in fields_of(kind).items()}
+    nested = {name: overridden(field_kind, fields_of(wanted).get(name)) for name, field_kind in fields_of(kind).items()}
     return of_fields(nested | own_columns(wanted))
 
 
@@ -49,10 +49,10 @@ def contradicted(kind: Kind, wanted: Kind) -> str | None:
     """Return the path of the first field whose column has another type than the declared one, or None."""
     if isinstance(kind, dict) and "fields" not in kind:
         return contradicted(next(iter(kind.values())), wanted)
-    for name, one in fields_of(wanted).items():
-        found = fields_of(kind).get(name)
-        if isinstance(kind, str) or not (fields_of(one) or found in (None, one)):
+    for name, declaration in fields_of(wanted).items():
+        column = fields_of(kind).get(name)
+        if isinstance(kind, str) or not (fields_of(declaration) or column in (None, declaration)):
             return name
-        if inner := contradicted(found, one):
+        if inner := contradicted(column, declaration):
             return f"{name}.{inner}"
     return None

@@ -46,7 +46,8 @@ class FieldDecoder:
     """A decoder of record keys and values into fields and their column types. With `is_raw`, values stay bytes."""
 
     def __init__(self, registry: Callable[[], Registry], *, is_raw: bool = False) -> None:
-        self._decoder, self.is_raw = Decoder(registry, _codec), is_raw
+        self._decoder = Decoder(registry, _codec)
+        self.is_raw = is_raw
         self._readings: deque[tuple[Any, Reading | None, Kind]] = deque(maxlen=READINGS_MAX)
         self._wrong_guesses = Counter[str]()
         self.key_failures: dict[str, AdminError] = {}  # of the registry, by topic
@@ -68,7 +69,8 @@ class FieldDecoder:
         if self.is_raw:
             return Decoded({"value": value}, RAW)
         try:
-            if (framed := unframe(value, schema_header(headers, VALUE), subject_of(topic, VALUE), is_strict=True)) is None:
+            framed = unframe(value, schema_header(headers, VALUE), subject_of(topic, VALUE), is_strict=True)
+            if framed is None:
                 return self._plain(value, reads_connect=reads_connect, wanted=wanted)
             return self._framed(framed)
         except PayloadError as error:
@@ -120,19 +122,19 @@ class FieldDecoder:
 
     def _plain(self, data: bytes, *, reads_connect: bool, wanted: Kind = None) -> Decoded:
         """Decode JSON that names no registry schema, using its embedded Kafka Connect schema if `reads_connect`."""
-        found = _json(data)
-        if reads_connect and has_schema(found):
-            reading, kind = self._reading(schema := found["schema"])
+        document = _json(data)
+        if reads_connect and has_schema(document):
+            reading, kind = self._reading(schema := document["schema"])
             if reading:
-                given = found["payload"]
+                given = document["payload"]
                 payload = as_declared(fields_of(wanted).get("payload"), typed=reading.value(given), given=given)
                 return Decoded({"payload": payload, MESSAGE: schema.get("name") or ""}, kind)
-        return Decoded(found if type(found) is dict else {BARE_VALUE: found})
+        return Decoded(document if type(document) is dict else {BARE_VALUE: document})
 
     def _reading(self, schema: dict[str, Any]) -> tuple[Reading | None, Kind]:
         """Return the cached converter for a Kafka Connect schema, and the kind of its events."""
-        for known, reading, kind in self._readings:
-            if known == schema:
+        for cached_schema, reading, kind in self._readings:
+            if cached_schema == schema:
                 return reading, kind
         reading = reading_of(schema)
         self._readings.appendleft((schema, reading, kind := of_fields({"payload": reading.kind if reading else None})))
@@ -145,8 +147,8 @@ class FieldDecoder:
         except UnreadableSchema:
             raise
         except AdminError as error:
-            may_pass = error.status >= 500 or error.status in (408, 429) if isinstance(error, Refusal) else error.is_retriable
-            raise (StoreFailure if may_pass else LakeError)(f"cannot read the schema {framed.schema}: {error}") from error
+            is_retriable = error.status >= 500 or error.status in (408, 429) if isinstance(error, Refusal) else error.is_retriable
+            raise (StoreFailure if is_retriable else LakeError)(f"cannot read the schema {framed.schema}: {error}") from error
 
 
 def _codec(schema: Schema, used: Named) -> Callable[[bytes], tuple[dict[str, Any], Kind]]:

@@ -36,9 +36,11 @@ def replaced(admin: Admin, topic: str, known: Mapping[int, Fingerprint]) -> list
     offsets = {TopicPartition(topic, number): offset for number, (offset, _) in known.items()}
     logs = admin.topics.watermarks(list(offsets))
     spans = {
-        place: Span(offset, offset + 1) for place, offset in offsets.items() if logs[place].start <= offset < logs[place].end
+        partition: Span(offset, offset + 1)
+        for partition, offset in offsets.items()
+        if logs[partition].start <= offset < logs[partition].end
     }
     with Reader(admin.servers, low_memory_settings(admin.servers), needed={"isolation.level": "read_uncommitted"}) as reader:
-        found = {one.partition() or 0: fingerprint_of(one) for one in reader.read(spans)}
-    shorter = [place.partition for place, offset in offsets.items() if logs[place].end <= offset]
-    return sorted([*shorter, *(number for number, one in found.items() if one != known[number])])
+        current = {record.partition() or 0: fingerprint_of(record) for record in reader.read(spans)}
+    shorter = [partition.partition for partition, offset in offsets.items() if logs[partition].end <= offset]
+    return sorted([*shorter, *(number for number, fingerprint in current.items() if fingerprint != known[number])])

@@ -49,7 +49,7 @@ class JsonFields:
     """
 
     def __init__(self, text: str, used: Mapping[str, str]) -> None:
-        self._documents = {name: json.loads(other) for name, other in used.items()}
+        self._documents = {name: json.loads(referenced_text) for name, referenced_text in used.items()}
         self._steps = 0
         schema = json.loads(text)
         kind = self._kind(schema, schema, ())
@@ -74,21 +74,23 @@ class JsonFields:
         kind = self._own(schema, document, within)
         if isinstance(reference := schema.get("$ref"), str):
             kind = merged(kind, self._kind(*self._target(reference, document), within))
-        for one in schema.get("allOf", ()):
-            kind = merged(kind, self._kind(one, document, within))
-        choices = [self._kind(one, document, within) for one in (*schema.get("oneOf", ()), *schema.get("anyOf", ()))]
+        for subschema in schema.get("allOf", ()):
+            kind = merged(kind, self._kind(subschema, document, within))
+        choices = [self._kind(subschema, document, within) for subschema in (*schema.get("oneOf", ()), *schema.get("anyOf", ()))]
         return merged(kind, _either(choices))
 
     def _own(self, schema: dict[str, Any], document: Any, within: tuple[int, ...]) -> Kind:
         """Return the kind that a schema's own `type` describes, without `$ref`, `allOf`, `oneOf` and `anyOf`."""
-        named = schema.get("type", "object" if "properties" in schema else [])
+        type_names = schema.get("type", "object" if "properties" in schema else [])
         kinds: list[Kind] = []
-        for name in named if isinstance(named, list) else [named]:
+        for name in type_names if isinstance(type_names, list) else [type_names]:
             if name == "array":
                 is_tuple = "prefixItems" in schema or isinstance(schema.get("items"), list)
                 kinds.append("json" if is_tuple else of_items("list", self._kind(schema.get("items"), document, within)))
             elif name == "object" and schema.get("properties"):
-                kinds.append(of_fields({key: self._kind(one, document, within) for key, one in schema["properties"].items()}))
+                kinds.append(
+                    of_fields({key: self._kind(subschema, document, within) for key, subschema in schema["properties"].items()})
+                )
             elif name == "object":
                 kinds.append(of_items("map", self._kind(schema.get("additionalProperties"), document, within)))
             else:
@@ -101,22 +103,22 @@ class JsonFields:
         A reference that is no JSON pointer leaves the type to the values.
         """
         name, _, pointer = reference.partition("#")
-        found = document = self._documents.get(name) if name else document
+        target = document = self._documents.get(name) if name else document
         if pointer and not pointer.startswith("/"):
             return None, document
         for step in unquote(pointer).split("/")[1:]:
-            found = found.get(step.replace("~1", "/").replace("~0", "~")) if isinstance(found, dict) else None
-        return found, document
+            target = target.get(step.replace("~1", "/").replace("~0", "~")) if isinstance(target, dict) else None
+        return target, document
 
 
 def _either(choices: list[Kind]) -> Kind:
     """Return one kind that holds values of any of these kinds."""
-    known = [one for one in choices if one is not None]
-    if all(one == known[0] for one in known):
-        return known[0] if known else None
-    if all(one in ("long", FRACTION) for one in known):
+    kinds = [kind for kind in choices if kind is not None]
+    if all(kind == kinds[0] for kind in kinds):
+        return kinds[0] if kinds else None
+    if all(kind in ("long", FRACTION) for kind in kinds):
         return FRACTION
-    objects = [one["fields"] for one in known if isinstance(one, dict) and "fields" in one]
-    if len(objects) < len(known):
+    objects = [kind["fields"] for kind in kinds if isinstance(kind, dict) and "fields" in kind]
+    if len(objects) < len(kinds):
         return "json"
-    return of_fields({name: _either([one.get(name) for one in objects]) for fields in objects for name in fields})
+    return of_fields({name: _either([alternative.get(name) for alternative in objects]) for fields in objects for name in fields})

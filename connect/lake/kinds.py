@@ -55,14 +55,15 @@ def merged(old: Kind, new: Kind) -> Kind:
         return new if old is None else old
     if "fields" not in old:
         return {form: merged(item, new[form]) for form, item in old.items()}
-    ours, theirs = fields_of(old), fields_of(new)
-    return {"fields": {name: merged(ours.get(name), theirs.get(name)) for name in ours | theirs}}
+    old_fields = fields_of(old)
+    new_fields = fields_of(new)
+    return {"fields": {name: merged(old_fields.get(name), new_fields.get(name)) for name in old_fields | new_fields}}
 
 
 def retyped(kind: Kind, changes: Mapping[str, str]) -> Kind:
     """Return the kind with its scalar types replaced according to `changes`, at any depth."""
     if isinstance(kind, dict):
-        return {name: retyped(one, changes) for name, one in kind.items()}
+        return {name: retyped(inner, changes) for name, inner in kind.items()}
     return kind and changes.get(kind, kind)
 
 
@@ -72,8 +73,8 @@ def leaves(kind: Kind, path: str = "") -> Iterator[tuple[str, str]]:
         yield path.removeprefix("."), kind
     elif kind and "fields" not in kind:
         yield from leaves(next(iter(kind.values())), f"{path}[]")
-    for name, one in fields_of(kind).items():
-        yield from leaves(one, f"{path}.{name}")
+    for name, field_kind in fields_of(kind).items():
+        yield from leaves(field_kind, f"{path}.{name}")
 
 
 def check_width(kind: Kind) -> None:
@@ -98,9 +99,12 @@ def column_names(fields: Iterable[str], reserved: Iterable[str] = ()) -> list[st
 
     Names differ by more than their case: a later field with a name that is taken gets a number.
     """
-    taken, names = set(reserved), []
+    taken = set(reserved)
+    names = []
     for field in fields:
-        name = plain = re.sub(r"^(?=\d)|^$", "_", "".join(one if one.isalpha() or one.isdecimal() else "_" for one in field))
+        name = plain = re.sub(
+            r"^(?=\d)|^$", "_", "".join(character if character.isalpha() or character.isdecimal() else "_" for character in field)
+        )
         number = 1
         while name.casefold() in taken:
             number += 1

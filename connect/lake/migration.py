@@ -42,7 +42,8 @@ def migrate(lake: Lake, topic: str, *, validate_only: bool = False) -> Migration
         return planned
     for _ in range(ATTEMPTS_MAX):
         with suppress(Conflict):
-            if (state := _checked(table.recover(), topic)).layout == lake.layout:
+            state = _checked(table.recover(), topic)
+            if state.layout == lake.layout:
                 return planned
             state = replace(state, number=state.number + 1, staged={}, layout=lake.layout)
             table.commit(state, state.layout.of_rows(state.kind).empty_table(), state.layout.of_rejected().empty_table())

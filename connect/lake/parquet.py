@@ -41,8 +41,10 @@ class ParquetTable:
     """The Parquet files and the commit log of one topic. Implements `Table`."""
 
     def __init__(self, store: Store, topic: str) -> None:
-        self._store, self._topic = store, topic
-        self._commits, self._staged = f"{topic}/{OWN}/commits", f"{topic}/{OWN}/staged"
+        self._store = store
+        self._topic = topic
+        self._commits = f"{topic}/{OWN}/commits"
+        self._staged = f"{topic}/{OWN}/staged"
         self._folders = {"rows": topic, "rejected": topic + REJECTED}
 
     def read(self) -> State | None:
@@ -55,16 +57,23 @@ class ParquetTable:
 
     def recover(self) -> State | None:
         self._check_store()
-        if (state := self.read()) is None:
-            used = [one for one in self._folders.values() if any(name.endswith(".parquet") for name in self._store.names(one))]
-            if (state := self.read()) is None:  # another capture may have begun meanwhile
+        state = self.read()
+        if state is None:
+            used = [
+                folder
+                for folder in self._folders.values()
+                if any(name.endswith(".parquet") for name in self._store.names(folder))
+            ]
+            state = self.read()
+            if state is None:  # another capture may have begun meanwhile
                 if used:
                     raise LakeError(
                         f"{self._store.url}/{used[0]} has Parquet files, but no offsets: remove it, or use another place"
                     )
                 return None
         for table, name in state.staged.items():
-            if (data := self._store.get(f"{self._staged}/{name}")) is not None:
+            data = self._store.get(f"{self._staged}/{name}")
+            if data is not None:
                 self._store.put(self._file_key(table, state.number), data)
         for name in self._store.names(self._staged):
             if name[:12].isdecimal() and int(name[:12]) <= state.number:
@@ -72,7 +81,7 @@ class ParquetTable:
         return state
 
     def commit(self, state: State, rows: pa.Table, rejected: pa.Table) -> None:
-        files = {table: parquet_bytes(one) for table, one in (("rows", rows), ("rejected", rejected)) if len(one)}
+        files = {table: parquet_bytes(content) for table, content in (("rows", rows), ("rejected", rejected)) if len(content)}
         staged = {table: f"{state.number:012}-{uuid.uuid4().hex}.{table}" for table in files}
         for table, data in files.items():
             self._store.put(f"{self._staged}/{staged[table]}", data)

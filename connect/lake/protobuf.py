@@ -55,7 +55,8 @@ def _field_kind(field: Any, within: tuple[str, ...]) -> Kind:
 
 
 def _kind(field: Any, within: tuple[str, ...]) -> Kind:
-    if (inner := field.message_type) is None:
+    inner = field.message_type
+    if inner is None:
         return "binary" if field.type == Field.TYPE_BYTES else SCALARS[field.cpp_type]
     if inner.full_name == TIMESTAMP:
         return "timestamptz"
@@ -68,28 +69,29 @@ def _kind(field: Any, within: tuple[str, ...]) -> Kind:
 
 def _record(message: Any) -> dict[str, Any]:
     """Convert a Protobuf message to a dict of its fields. A field that cannot be absent has its default value."""
-    found = {
+    fields = {
         field.name: _field_value(field, getattr(message, field.name))
         for field in message.DESCRIPTOR.fields
         if not field.has_presence or message.HasField(field.name)
     }
     if message.DESCRIPTOR.extension_ranges:
-        found |= {field.full_name: _field_value(field, value) for field, value in message.ListFields() if field.is_extension}
-    return found
+        fields |= {field.full_name: _field_value(field, value) for field, value in message.ListFields() if field.is_extension}
+    return fields
 
 
 def _field_value(field: Any, value: Any) -> Any:
     if _is_map(field):
         inner = field.message_type.fields_by_name["value"]
         return {key if isinstance(key, str) else str(key).lower(): _value(inner, value[key]) for key in sorted(value)}
-    return [_value(field, one) for one in value] if _is_repeated(field) else _value(field, value)
+    return [_value(field, element) for element in value] if _is_repeated(field) else _value(field, value)
 
 
 def _value(field: Any, value: Any) -> Any:
     if field.enum_type is not None:
-        known = field.enum_type.values_by_number.get(value)
-        return str(value) if known is None else known.name
-    if (inner := field.message_type) is None:
+        enum_value = field.enum_type.values_by_number.get(value)
+        return str(value) if enum_value is None else enum_value.name
+    inner = field.message_type
+    if inner is None:
         return value
     if inner.full_name == TIMESTAMP or inner.file.name == LIKE_JSON:
         return MessageToDict(value)

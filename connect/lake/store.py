@@ -58,9 +58,10 @@ class Store:
         try:
             self._call(self._objects.put(key, data, create_only=True))
         except ObjectExists:
-            if (found := self.get(key)) is None:  # S3 also refuses while another request, perhaps our own, is in progress
+            existing = self.get(key)
+            if existing is None:  # S3 also refuses while another request, perhaps our own, is in progress
                 raise StoreFailure(f"{self.url}/{key} is being written by another request") from None
-            return found == data
+            return existing == data
         return True
 
     def delete(self, key: str) -> None:
@@ -82,13 +83,13 @@ class Store:
 
         The age counts from the newest file if this machine's clock is ahead of it.
         """
-        found = self._call(self._objects.list(folder))
-        now_ms = min(time.time() * 1000, max((one.modified_ms for one in found), default=0))
-        return [one.key for one in found if one.modified_ms < now_ms - age_ms]
+        objects = self._call(self._objects.list(folder))
+        now_ms = min(time.time() * 1000, max((stored.modified_ms for stored in objects), default=0))
+        return [stored.key for stored in objects if stored.modified_ms < now_ms - age_ms]
 
     def names(self, folder: str) -> list[str]:
         """Return the sorted paths of all files below the folder, relative to it."""
-        return [one.key.removeprefix(f"{folder}/") for one in self._call(self._objects.list(folder))]
+        return [stored.key.removeprefix(f"{folder}/") for stored in self._call(self._objects.list(folder))]
 
     def folders(self) -> list[str]:
         return list(self._call(self._objects.folders()))
@@ -118,8 +119,10 @@ def parquet_of(schema: pa.Schema, groups: Callable[[], Iterable[pa.Table]], desc
     with pq.ParquetWriter(sink, schema, write_statistics=described is None or described, **PARQUET_OPTIONS) as writer:
         for group in groups():
             if described is None and any(_has_nan(chunk) for column in group.columns for chunk in column.chunks):
-                others = [one.name for one in schema if not (pa.types.is_nested(one.type) or pa.types.is_floating(one.type))]
-                return parquet_of(schema, groups, others)
+                columns_with_statistics = [
+                    field.name for field in schema if not (pa.types.is_nested(field.type) or pa.types.is_floating(field.type))
+                ]
+                return parquet_of(schema, groups, columns_with_statistics)
             writer.write_table(group)
     return bytes(sink.getvalue())
 

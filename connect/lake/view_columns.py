@@ -55,7 +55,7 @@ def identity(key: Column, dialect: Dialect) -> list[str]:
     parts = []
     for family in _families(key, dialect).values():
         union = _union("", family, dialect)
-        parts += [one.sql for one in family] if union.is_lost else identity(union, dialect)
+        parts += [column.sql for column in family] if union.is_lost else identity(union, dialect)
     return parts or [key.sql]
 
 
@@ -63,8 +63,8 @@ def _families(struct: Column, dialect: Dialect) -> dict[str, list[Column]]:
     """Group the columns of a struct by field: the field's own column, followed by its siblings."""
     families = defaultdict[str, list[Column]](list)
     for field, column in inside(struct, dialect).items():
-        original, _, end = field.rpartition(OWN)
-        if original and end in SIBLINGS:
+        original, _, suffix = field.rpartition(OWN)
+        if original and suffix in SIBLINGS:
             families[original].append(column)
         else:
             families[field].insert(0, column)
@@ -76,11 +76,13 @@ def _union(name: str, family: list[Column], dialect: Dialect) -> Column:
     first, *siblings = family
     if not siblings:
         return first._replace(name=name)
-    forms = {one.kind.partition("(")[0] if isinstance(one.kind, str) else next(iter(one.kind or ())) for one in family}
-    texts = [f"CAST({one.sql} AS STRING)" for one in family]
+    forms = {
+        column.kind.partition("(")[0] if isinstance(column.kind, str) else next(iter(column.kind or ())) for column in family
+    }
+    texts = [f"CAST({column.sql} AS STRING)" for column in family]
     if forms <= {"long", "decimal"}:
-        scale = max(type_of(one.kind).scale for one in family if one.kind != "long")
-        sql = _coalesce([f"TRY_CAST({one.sql} AS DECIMAL({DIGITS}, {scale}))" for one in family])
+        scale = max(type_of(column.kind).scale for column in family if column.kind != "long")
+        sql = _coalesce([f"TRY_CAST({column.sql} AS DECIMAL({DIGITS}, {scale}))" for column in family])
     elif forms <= {"long", "decimal", "double"}:  # DuckDB rounds a decimal correctly only from text
         return Column(name, f"CAST({_coalesce(texts)} AS DOUBLE)", "double")
     elif forms.isdisjoint({"binary", "list", "map", "fields"}):
@@ -89,7 +91,7 @@ def _union(name: str, family: list[Column], dialect: Dialect) -> Column:
         sql = f"CASE WHEN {siblings[0].sql} = '[]' THEN {dialect.list_of.format('')} ELSE {first.sql} END"
     else:
         sql = first.sql
-    return Column(name, sql, first.kind, f"{sql} IS NULL AND ({' OR '.join(f'{one.sql} IS NOT NULL' for one in family)})")
+    return Column(name, sql, first.kind, f"{sql} IS NULL AND ({' OR '.join(f'{column.sql} IS NOT NULL' for column in family)})")
 
 
 def _coalesce(values: list[str]) -> str:

@@ -40,11 +40,15 @@ class _View:
     """The generator of one table's current-state view in one SQL dialect."""
 
     def __init__(self, state: State, dialect: Dialect) -> None:
-        self._state, self._dialect, self._partition = state, dialect, state.layout.partition
-        self._quoted, self._name = dialect.quoted, f"{table_name(state.topic)}_current"
+        self._state = state
+        self._dialect = dialect
+        self._partition = state.layout.partition
+        self._quoted = dialect.quoted
+        self._name = f"{table_name(state.topic)}_current"
         self._table, self._key_fields = self._quoted(table_name(state.topic)), self._quoted("key fields")
         self._same_key = f"PARTITION BY {self._key_fields}, CASE WHEN {self._key_fields} IS NULL THEN _key END"
-        names, fields = state.layout.names(state.kind), fields_of(state.kind)
+        names = state.layout.names(state.kind)
+        fields = fields_of(state.kind)
         self._columns = {field: Column(name, self._quoted(name), fields[field]) for field, name in names.items()}
 
     def text(self) -> str:
@@ -59,7 +63,8 @@ class _View:
     def _of_records(self) -> str:
         """Return the query for the latest record of each key, unless that is a tombstone."""
         names = ", ".join(map(self._quoted, self._state.layout.of_rows(self._state.kind).names))
-        rank, newest = self._quoted("row rank"), self._quoted("row time")
+        rank = self._quoted("row rank")
+        newest = self._quoted("row time")
         return f"""SELECT {names} FROM (
   SELECT *,
     row_number() OVER ({self._same_key} ORDER BY {newest} DESC NULLS LAST, {self._partition} DESC, _offset DESC) AS {rank}
@@ -74,39 +79,43 @@ class _View:
 
         A tombstone has the time of the deletion before it. If compaction has removed that, it has its record's time.
         """
-        op, image, source = event["op"].sql, event.get("after") or event["before"], inside(event["source"], self._dialect)
-        position = next((source[one].sql for one in LOG_POSITIONS if one in source), "CAST(NULL AS BIGINT)")
+        op = event["op"].sql
+        image = event.get("after") or event["before"]
+        source = inside(event["source"], self._dialect)
+        position = next((source[name].sql for name in LOG_POSITIONS if name in source), "CAST(NULL AS BIGINT)")
         sent = f"CAST({self._dialect.milliseconds}(_timestamp) AS DECIMAL(19, 0)) * 1000000 + 999999"
-        times = [f"TRY_CAST({event[one].sql} AS DECIMAL(19, 0)) * {unit}" for one, unit in NANOSECONDS.items() if one in event]
-        moment = f"coalesce({', '.join([*times, sent])})"
+        times = [f"TRY_CAST({event[name].sql} AS DECIMAL(19, 0)) * {unit}" for name, unit in NANOSECONDS.items() if name in event]
+        event_time = f"coalesce({', '.join([*times, sent])})"
         after = image._replace(sql="e.image")
         columns = joined(after, self._dialect) or [after]
-        values = ",\n    ".join(f"{self._checked(one)} AS {self._quoted(one.name)}" for one in columns)
-        events, ordered, truncation, versions, is_current, doubt = map(
+        values = ",\n    ".join(f"{self._checked(column)} AS {self._quoted(column.name)}" for column in columns)
+        events, ordered, truncation, versions, is_current, row_error = map(
             self._quoted, ("keyed events", "ordered events", "last truncation", "row versions", "is current", "row doubt")
         )
         # Each column fails, too. Otherwise a query's own filter could remove a row in doubt before the check.
-        unless_in_doubt = f"CASE WHEN {is_current} AND {doubt} IS NOT NULL THEN {self._dialect.error}({doubt}) ELSE"
-        results = ",\n  ".join(f"{unless_in_doubt} {self._quoted(one.name)} END AS {self._quoted(one.name)}" for one in columns)
+        unless_in_doubt = f"CASE WHEN {is_current} AND {row_error} IS NOT NULL THEN {self._dialect.error}({row_error}) ELSE"
+        results = ",\n  ".join(
+            f"{unless_in_doubt} {self._quoted(column.name)} END AS {self._quoted(column.name)}" for column in columns
+        )
         has_row = "e.op IN ('c', 'r', 'u') AND e.image IS NOT NULL" if "after" in event else "false"
         return f"""WITH {events} AS (
   SELECT {image.sql} AS image, {op} AS op, {self._partition} AS part, _offset, _key, _tombstone, {self._key_fields},
     {position} AS log_position,
     CASE WHEN _tombstone AND lag({op}) OVER ({self._same_key}, {self._partition} ORDER BY _offset) = 'd' THEN NULL
-      ELSE {moment} END AS moment
+      ELSE {event_time} END AS moment
   FROM ({self._keyed(joins_siblings=True)})
 ), {ordered} AS (
   SELECT *, max(moment) OVER earlier AS latest, max(CASE WHEN NOT _tombstone THEN moment END) OVER earlier AS changed
   FROM {events} WINDOW earlier AS ({self._same_key}, part ORDER BY _offset)
 ), {truncation} AS (
-  SELECT {moment} AS cut_moment, {position} AS cut_position, {self._partition} AS cut_part, _offset AS cut_offset
+  SELECT {event_time} AS cut_moment, {position} AS cut_position, {self._partition} AS cut_part, _offset AS cut_offset
   FROM {self._table} WHERE {op} = 't' ORDER BY 1 DESC NULLS LAST, 2 DESC NULLS LAST, 4 DESC LIMIT 1
 ), {versions} AS (
   SELECT {values},
     lead(e._offset) OVER history IS NULL AND NOT e._tombstone AND coalesce(e.op NOT IN ('d', 't'), true) AS {is_current},
     CASE WHEN NOT coalesce({has_row}, false) THEN '{self._name}: {NO_CHANGE}'
       WHEN e.part <> t.cut_part AND e.changed = t.cut_moment AND (e.log_position IS NULL OR t.cut_position IS NULL)
-      THEN '{self._name}: {UNORDERED}' END AS {doubt}
+      THEN '{self._name}: {UNORDERED}' END AS {row_error}
   FROM {ordered} e LEFT JOIN {truncation} t ON true
   WHERE CASE WHEN t.cut_offset IS NULL OR e._tombstone THEN true
     WHEN e.part = t.cut_part THEN e._offset > t.cut_offset
@@ -122,7 +131,9 @@ FROM {versions} WHERE {unless_in_doubt} {is_current} END"""
 
         The bytes of a key change with its schema, so its fields identify a row. Older rows may have only the bytes.
         """
-        fields, key, condition = "_key", self._columns.get(KEY_FIELDS), "_key IS NOT NULL"
+        fields = "_key"
+        key = self._columns.get(KEY_FIELDS)
+        condition = "_key IS NOT NULL"
         if key and not any("[]" in path for path, _ in leaves(key.kind)):
             value = f"{self._dialect.struct}({', '.join(identity(key, self._dialect))})" if joins_siblings else key.sql
             fields = f"max(CASE WHEN {key.sql} IS NOT NULL THEN {value} END) OVER (PARTITION BY _key)"
