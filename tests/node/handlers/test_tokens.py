@@ -9,11 +9,13 @@ from quorumlog.node.kafka.api import Call
 from quorumlog.security.authorizer import AccessPolicy
 from quorumlog.security.client import Client
 from quorumlog.security.principal import Principal
+from quorumlog.wire.acls import Operation, ResourceType
 from quorumlog.wire.codec import decode_request, encode_request
 from quorumlog.wire.errors import ErrorCode
 from tests.fakes.virtual_time import run
 from tests.node.complete import missing_fields
 from tests.node.handlers.stage import Stage
+from tests.node.handlers.test_permissions import acl_for, permit
 
 CREATE, RENEW, EXPIRE, DESCRIBE = 38, 39, 40, 41
 LISTENER = "SASL_PLAINTEXT"
@@ -88,6 +90,24 @@ def test_clients_that_get_no_token() -> None:
             "admin": ErrorCode.none,
             "secret": ErrorCode.delegation_token_auth_disabled,
         }
+        await stage.node.stop()
+
+    run(main())
+
+
+def test_the_permission_to_create_tokens_applies_only_to_the_user_that_it_names() -> None:
+    """A permission for the requester's own name allows no token of another user."""
+
+    async def main() -> None:
+        stage = await with_tokens()
+        for named, allowed in (("bob", ["alice", "bob"]), ("alice", ["alice"])):
+            permit(stage, [acl_for(Operation.CREATE_TOKENS, ResourceType.USER, f"User:{named}")])
+            for owner in ("alice", "bob", "admin"):
+                made = await ask(stage, client("alice"), CREATE, owner_principal_type="User", owner_principal_name=owner)
+                if owner in allowed:
+                    assert (made["principal_name"], made["token_requester_principal_name"]) == (owner, "alice")
+                else:
+                    assert made["error_code"] == ErrorCode.delegation_token_authorization_failed
         await stage.node.stop()
 
     run(main())
