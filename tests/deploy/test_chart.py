@@ -22,7 +22,8 @@ from quorumlog.local.kubernetes.shared import Shared
 from quorumlog.node.config import load_config
 from quorumlog.node.kafka.tls.certificates import check_existing_certificates
 from quorumlog.testing import Cluster
-from tests.deploy.chart import CHART, ApiServer, render
+from tests.deploy.api_server import ApiServer
+from tests.deploy.chart import CHART, render
 from tests.deploy.pages import ROOT
 from tests.deploy.schema import problems
 from tools.release import package_chart
@@ -128,7 +129,7 @@ def test_a_node_has_neither_a_token_nor_the_admins_password():
 def test_the_values_become_a_node_with_fitting_certificates(external, address, tmp_path):
     resources = render(**OPTIONS | {"external": external, "replicas": 4})
     release, goal = arguments_in(resources)
-    kubernetes, shared = Kubernetes(release, ApiServer().send), Shared(tmp_path)
+    kubernetes, shared = Kubernetes(release, ApiServer(release.name).send), Shared(tmp_path)
     hooks.prepare(kubernetes, release, goal, pytest.fail)
     initialize(kubernetes, release, Pod(4, "m", "", 1 << 30, tmp_path / "data"), shared, pytest.fail)
     lines = subprocess.check_output(["sh", "-c", f". {shared.environment}; env"], env={}, text=True, timeout=60).splitlines()
@@ -144,7 +145,7 @@ def test_the_values_become_a_node_with_fitting_certificates(external, address, t
 
 
 def test_each_program_has_the_permissions_that_it_needs(tmp_path):
-    resources, server, shared = render(**OPTIONS), ApiServer(), Shared(tmp_path)
+    resources, server, shared = render(**OPTIONS), ApiServer("quorumlog"), Shared(tmp_path)
     release, goal = arguments_in(resources)
 
     def account(*key):
@@ -155,7 +156,7 @@ def test_each_program_has_the_permissions_that_it_needs(tmp_path):
         connect = partial(Admin, cluster.bootstrap_servers)
         before, after = account("Job", "quorumlog-prepare"), account("Job", "quorumlog-finish")
         hooks.prepare(before, release, goal, pytest.fail)
-        server.replicas = server.ready = 3
+        server.install(3)
         initialize(account(*NODES), release, Pod(3, "m", "", 1 << 30, tmp_path / "data"), shared, connect)
         for hook in (before, after):  # what their login reads
             assert hook.password("admin") == shared.first_password.read_text() and hook.secret(release.node_secret(1))
@@ -242,7 +243,7 @@ def test_a_change_that_cannot_work_is_refused_before_any_other(change):
         ({"ready": 3}, {"image": "new"}, "only 3 of 4 are ready"),
         ({"ready": 3}, {"image": "new", "forceRestart": True}, None),
         ({"ready": 3}, {"replicas": 5}, None),
-        ({"ready": 3, "revision": "broken"}, {"image": "new"}, None),
+        ({"ready": 3, "update_revision": 2}, {"image": "new"}, None),
         ({"ready": 0}, {"image": "new"}, None),
         ({"replicas": None, "claims": 4}, {"replicas": 3}, "replicas=4"),
         ({"replicas": None, "claims": 4}, {"clusterId": "new"}, "clusterId=quorumlog"),
@@ -250,7 +251,7 @@ def test_a_change_that_cannot_work_is_refused_before_any_other(change):
     ],
 )
 def test_a_restart_needs_all_nodes_and_a_reinstallation_keeps_them(state, values, reason):
-    server, resources = ApiServer(), render(replicas=4)
+    server, resources = ApiServer("quorumlog"), render(replicas=4)
     release, goal = arguments_in(resources)
     kubernetes = Kubernetes(release, server.send)
     changes.create_record(kubernetes, release)

@@ -19,7 +19,7 @@ from quorumlog.local.kubernetes.release import Certificate, ChartError, Goal, Re
 from quorumlog.local.kubernetes.scaling import fill_new_nodes, next_voter_change, vacate
 from quorumlog.local.kubernetes.shared import Shared
 from quorumlog.testing import Cluster
-from tests.deploy.chart import ApiServer
+from tests.deploy.api_server import ApiServer
 
 RELEASE = Release("q", "shop", "prod", drain_seconds=0, rack_label="", has_metrics_user=False, settings={})
 GOAL = Goal(3, 90, [Certificate(f"q-node-{node}", [RELEASE.host(node)], node) for node in (1, 2, 3)])
@@ -41,7 +41,7 @@ def kubernetes(server):
     kubernetes = Kubernetes(RELEASE, server.send)
     hooks.prepare(kubernetes, RELEASE, GOAL, unreachable)
     del server.secrets["q-founding"]
-    server.replicas = server.ready = server.claims = 3
+    server.install(3)
     return kubernetes
 
 
