@@ -79,3 +79,21 @@ def test_errors_are_named_with_what_they_concern() -> None:
     """The other items of the response are left out."""
     topics = [{"name": "a", "error_code": ErrorCode.none}, {"name": "b", "error_code": ErrorCode.topic_already_exists}]
     assert errors_in({"topics": topics}) == [{"name": "b", "error": "TOPIC_ALREADY_EXISTS"}]
+
+
+def test_a_long_name_is_cut_off() -> None:
+    request = decode_request(20, 5, encode_request(20, 5, {"topic_names": ["a" * 256, "b" * 257]}))
+    assert shown(request, frozenset())["topic_names"] == ["a" * 256, "b" * 256 + "..."]
+
+
+def test_a_flood_of_one_kind_leaves_room_for_other_kinds_of_the_same_event(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(audit, "ROUND_BYTES_MAX", 1)
+    trail = AuditTrail(node_id=1)
+    for kind in ("failed", "failed", "succeeded"):
+        trail.add("login", {"result": kind}, now=1.0, wall_ms=0, kind=kind)
+    assert [line["result"] for line in lines_of(trail, now=2.0)] == ["failed", "succeeded"]
+    trail.add("change", {}, now=1.0 + ROUND_S, wall_ms=0)
+    assert [(line["event"], line.get("of")) for line in lines_of(trail, 1.0 + ROUND_S)] == [
+        ("left out", "failed"),
+        ("change", None),
+    ]

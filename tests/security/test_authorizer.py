@@ -1,7 +1,9 @@
 """Authorization by Kafka's rules, compared with a naive twin that looks at every rule for each question."""
 
 from dataclasses import replace
+from itertools import product
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -10,9 +12,10 @@ from quorumlog.metadata.access.records import AclRecord, replay_access
 from quorumlog.metadata.image import Image
 from quorumlog.metadata.persistent import Map
 from quorumlog.security.authorizer import NAME_REMEMBERED_MAX, AccessPolicy, Authorizer, Question, Rules, decide
-from quorumlog.security.client import Client
+from quorumlog.security.client import Client, host_of
 from quorumlog.security.principal import Principal
 from quorumlog.wire.acls import Operation, PatternType, Permission, ResourceType
+from quorumlog.wire.errors import ClusterError
 
 ENFORCED = AccessPolicy(is_enforced=True, super_users=frozenset({"User:root"}))
 NAMES = st.sampled_from(["a", "ab", "abc", "b"])
@@ -140,3 +143,198 @@ def test_any_resource_is_one_that_exists_for_the_rules(acls: set[Acl], operation
     names |= {name + "zzz" for name in names}
     one_by_one = any(judge.allows(ALICE, operation, resource_type, name) for name in names)
     assert judge.allows_any(ALICE, operation, resource_type) is one_by_one
+
+
+# --- examples: few of the rules that Hypothesis draws match the question that it draws
+
+READ, WRITE, TOPIC = Operation.READ, Operation.WRITE, ResourceType.TOPIC
+OPEN_WITHOUT_ACL = replace(ENFORCED, allow_without_acl=True)
+
+
+def allow(name: str, principal: str = "User:alice", operation: Operation = READ) -> Acl:
+    """A name that ends in `...` is a prefix."""
+    pattern = PatternType.PREFIXED if name.endswith("...") else PatternType.LITERAL
+    return rule(principal, operation, name.removesuffix("..."), pattern=pattern)
+
+
+def deny(name: str, principal: str = "User:alice", operation: Operation = READ) -> Acl:
+    return replace(allow(name, principal, operation), permission=Permission.DENY)
+
+
+@pytest.mark.parametrize(
+    ("acls", "if_closed", "if_open"),
+    [
+        ([], False, True),
+        ([allow("orders")], True, True),
+        ([allow("other")], False, True),
+        ([allow("orders", "User:bob")], False, False),
+        ([allow("orders", "User:*")], True, True),
+        ([allow("orders", operation=WRITE)], False, False),
+        ([allow("orders", operation=Operation.ALL)], True, True),
+        ([allow("*")], True, True),
+        ([allow("ord...")], True, True),
+        ([allow("orders...")], True, True),
+        ([allow("orders2...")], False, True),
+        ([allow("orders"), deny("*", "User:*")], False, False),
+        ([allow("*"), deny("orders...")], False, False),
+        ([allow("*"), deny("orders", "User:bob"), deny("orders", operation=WRITE)], True, True),
+    ],
+)
+def test_a_denial_wins_and_only_a_resource_without_any_rule_can_be_open(acls: list[Acl], if_closed: bool, if_open: bool) -> None:
+    for policy, is_allowed in ((ENFORCED, if_closed), (OPEN_WITHOUT_ACL, if_open)):
+        judge = authorizer(*acls, policy=policy)
+        assert judge.allows(ALICE, READ, TOPIC, "orders") is is_allowed
+        assert judge.explain(("User:alice", ALICE.host, READ, TOPIC, "orders")).is_allowed is is_allowed
+        assert judge.allows(Client(ALICE.host, principal=Principal("root")), READ, TOPIC, "orders")
+
+
+def test_a_permission_implies_describe_but_its_denial_does_not() -> None:
+    assert authorizer(allow("orders")).allows(ALICE, Operation.DESCRIBE, TOPIC, "orders")
+    assert authorizer(allow("*", operation=Operation.ALL), deny("orders")).allows(ALICE, Operation.DESCRIBE, TOPIC, "orders")
+
+
+@pytest.mark.parametrize(
+    ("of_rule", "of_client", "matches"),
+    [
+        ("10.0.0.1", "10.0.0.1", True),
+        ("10.0.0.1", "10.0.0.2", False),
+        ("2001:db8:0:0:0:0:0:7", "2001:db8::7", True),
+        ("[2001:DB8::7]", "2001:db8::7", True),
+        ("2001:db8::7", "2001:db8::8", False),
+        ("fe80::1", "fe80::1%eth0", True),
+        ("::ffff:10.0.0.1", "10.0.0.1", True),
+        ("a name", "?", False),
+    ],
+)
+def test_a_rule_for_a_host_applies_to_each_spelling_of_that_address_only(of_rule: str, of_client: str, matches: bool) -> None:
+    judge, client = authorizer(replace(allow("orders"), host=of_rule)), Client(of_client, principal=ALICE.principal)
+    assert judge.allows(client, READ, TOPIC, "orders") is judge.allows_any(client, READ, TOPIC) is matches
+
+
+def test_a_client_of_ipv4_has_the_same_address_on_a_socket_of_ipv6() -> None:
+    assert [host_of(peer) for peer in (("::ffff:10.0.0.5", 1), ("10.0.0.5", 1), None)] == ["10.0.0.5", "10.0.0.5", "?"]
+
+
+@pytest.mark.parametrize(
+    ("acls", "if_closed", "if_open"),
+    [
+        ([], False, True),
+        ([allow("a")], True, True),
+        ([allow("a", "User:*")], True, True),
+        ([allow("a", "User:bob"), allow("a", operation=WRITE)], False, True),
+        ([deny("a")], False, True),
+        ([allow("a"), deny("a")], False, True),
+        ([allow("a"), deny("b")], True, True),
+        ([allow("a"), deny("*")], False, False),
+        ([allow("a"), deny("*...")], True, True),
+        ([allow("*"), deny("*..."), deny("a")], True, True),
+        ([allow("a..."), deny("a")], True, True),
+        ([allow("ab..."), allow("ac"), deny("a...")], False, True),
+        ([allow("a..."), deny("ab...")], True, True),
+    ],
+)
+def test_some_resource_is_allowed_unless_denials_cover_all_permissions(acls: list[Acl], if_closed: bool, if_open: bool) -> None:
+    assert authorizer(*acls).allows_any(ALICE, READ, TOPIC) is if_closed
+    assert authorizer(*acls, policy=OPEN_WITHOUT_ACL).allows_any(ALICE, READ, TOPIC) is if_open
+    assert authorizer(*acls).allows_any(Client(ALICE.host, principal=Principal("root")), READ, TOPIC)
+
+
+def test_a_deleted_rule_ends_at_once_and_leaves_similar_rules_in_force() -> None:
+    """Each rule is created and then deleted, beside others about the same resource or with a prefix of the same length."""
+    acls = [allow("a..."), allow("b..."), allow("c"), allow("c", "User:bob"), allow("c", operation=WRITE), deny("ab")]
+    images = [Image("c")]
+    judge = Authorizer(lambda: images[-1], ENFORCED)
+    judge.allows(ALICE, READ, TOPIC, "a")
+    for is_in_force in (True, False):
+        for acl in acls:
+            old, record = images[-1], AclRecord(acl, is_in_force)
+            images.append(replace(old, access=replay_access(old.access, record)))
+            judge.on_image(old, images[-1], (record,))
+            for name, operation in product(("ax", "ab", "bx", "c"), (READ, WRITE)):
+                expected = naive(set(images[-1].access.acls), ENFORCED, ("User:alice", ALICE.host, operation, TOPIC, name))
+                assert judge.allows(ALICE, operation, TOPIC, name) is expected, (record, name, operation)
+    assert not judge.allows_any(ALICE, READ, TOPIC)
+
+
+@pytest.mark.parametrize("records", [None, ()], ids=["a snapshot", "a missed change"])
+def test_a_rule_ends_also_if_the_node_does_not_see_its_deletion(records: tuple[()] | None) -> None:
+    images = [Image("c", access=Access(acls=Map({allow("orders"): True})))]
+    judge = Authorizer(lambda: images[-1], ENFORCED)
+    assert judge.allows(ALICE, READ, TOPIC, "orders")
+    images += [Image("c", access=Access(acls=Map({allow(name): True}))) for name in ("other", "third")]
+    judge.on_image(images[0 if records is None else 1], images[-1], records)
+    assert not judge.allows(ALICE, READ, TOPIC, "orders")
+
+
+def test_a_refusal_is_reported_with_its_resource_and_a_permission_is_not() -> None:
+    judge, denials = authorizer(allow("orders")), []
+    judge.on_denied = lambda *denial: denials.append(denial)
+    judge.require(ALICE, READ, TOPIC, "orders")
+    with pytest.raises(ClusterError, match="User:alice needs the permission READ for this TOPIC"):
+        judge.require(ALICE, READ, TOPIC, "other")
+    assert denials == [(ALICE, READ, TOPIC, "other")]
+
+
+TENANTS = Map({"acme": Map({"prefix": "acme.", "user.alice": "true", "user.urn:a": "true"}), "beta": Map({"prefix": "beta."})})
+
+
+def among_tenants(*acls: Acl) -> Authorizer:
+    image = Image("c", access=Access(acls=Map(dict.fromkeys(acls, True)), tenants=TENANTS))
+    return Authorizer(lambda: image, OPEN_WITHOUT_ACL)
+
+
+@pytest.mark.parametrize(
+    ("user", "operation", "name", "acls", "is_allowed"),
+    [
+        ("alice", WRITE, "acme.t", [], True),
+        ("alice", READ, "acme.t", [deny("acme.t", "User:*")], False),
+        ("alice", READ, "beta.t", [], False),
+        ("alice", READ, "shared", [], False),
+        ("alice", READ, "beta.t", [allow("beta.t")], True),
+        ("alice", READ, "beta.t", [allow("*")], False),
+        ("alice", READ, "beta.t", [allow("beta.t", "User:*")], False),
+        ("alice", WRITE, "beta.t", [allow("beta.t", operation=WRITE)], False),
+        ("urn:a", READ, "shared", [], False),
+        ("carol", WRITE, "shared", [], True),
+        ("carol", READ, "acme.t", [], False),
+        ("carol", READ, "acme.t", [allow("*", "User:*")], False),
+        ("carol", WRITE, "acme.t", [allow("*", "User:carol", WRITE)], True),
+    ],
+)
+def test_only_a_rule_that_names_the_user_crosses_the_border_of_a_tenant(
+    user: str, operation: Operation, name: str, acls: list[Acl], is_allowed: bool
+) -> None:
+    assert among_tenants(*acls).allows(Client(ALICE.host, principal=Principal(user)), operation, TOPIC, name) is is_allowed
+
+
+def test_a_tenant_owns_the_transactions_of_its_connect_cluster_and_nothing_of_the_cluster() -> None:
+    judge = among_tenants(replace(allow("beta.g"), resource_type=ResourceType.GROUP))
+    assert judge.allows(ALICE, WRITE, ResourceType.TRANSACTIONAL_ID, "connect-cluster-acme.g")
+    assert not judge.allows(ALICE, WRITE, TOPIC, "connect-cluster-acme.g")
+    assert not judge.allows(ALICE, READ, ResourceType.GROUP, "beta.g")
+    assert not judge.allows(ALICE, Operation.CREATE_TOKENS, ResourceType.USER, "acme.x")
+    assert judge.allows_any(ALICE, WRITE, TOPIC) and not judge.allows_any(ALICE, Operation.ALTER, ResourceType.CLUSTER)
+    assert not among_tenants(deny("acme...", operation=WRITE)).allows_any(ALICE, WRITE, TOPIC)
+    assert not judge.allows(Client(ALICE.host, principal=Principal("alice", "Group")), WRITE, TOPIC, "acme.t")
+
+
+def test_a_super_user_is_confined_to_no_tenant() -> None:
+    judge = among_tenants()
+    assert judge.tenant_of(ALICE).name == "acme"
+    for policy in (replace(ENFORCED, super_users=frozenset({"User:alice"})), AccessPolicy()):
+        assert replace(judge, policy=policy).tenant_of(ALICE) is None
+
+
+def test_a_new_tenant_closes_what_was_open_although_no_rule_has_changed() -> None:
+    images = [Image("c")]
+    judge = Authorizer(lambda: images[-1], OPEN_WITHOUT_ACL)
+    assert judge.allows(ALICE, READ, TOPIC, "beta.t")
+    images.append(replace(images[0], access=replace(images[0].access, tenants=TENANTS)))
+    assert not judge.allows(ALICE, READ, TOPIC, "beta.t")
+
+
+def test_a_principal_has_a_type_and_a_name_that_may_have_colons() -> None:
+    assert Principal.parse(" Group:urn:shop:1 ") == Principal("urn:shop:1", "Group")
+    for text in ("alice", "User:", ":alice"):
+        with pytest.raises(ValueError, match="is not TYPE:NAME"):
+            Principal.parse(text)

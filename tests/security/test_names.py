@@ -28,6 +28,7 @@ from tests.node.certificates import Authority, Subject
         ),
         ([(NameOID.COMMON_NAME, ' #a "b" <c> + #1; x=y \\ z ')], r"CN=\ \#a \"b\" \<c\> \+ \#1\; x\=y \\ z" + "\\ "),
         ([(NameOID.COMMON_NAME, "   ")], "CN=" + 3 * "\\ "),
+        ([(NameOID.COMMON_NAME, "a\0b")], r"CN=a\00b"),
     ],
 )  # fmt: skip
 def test_the_name_is_that_of_java(tmp_path: Path, subject: Subject, name: str) -> None:

@@ -9,7 +9,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 from joserfc import jwt
-from joserfc.jwk import ECKey, KeySet, RSAKey
+from joserfc.jwk import ECKey, KeySet, OctKey, RSAKey
 from joserfc.jws import JWSRegistry
 
 from quorumlog.security.principal import Principal
@@ -145,3 +145,19 @@ def test_a_refusal_names_what_is_wrong_with_the_signature() -> None:
             check(token)
     with pytest.raises(UnknownKey, match="no keys of the identity provider"):
         verified(signed(), KeySet([]), RULES, now_ms=0)
+
+
+def test_each_public_key_algorithm_is_accepted_and_no_shared_secret() -> None:
+    """Also if such a secret were among the keys."""
+    assert check(signed(algorithm="PS512")).principal == Principal("alice")
+    secret = OctKey.generate_key(256, auto_kid=True)
+    with pytest.raises(AuthenticationFailed, match="not signed with one of"):
+        verified(signed(secret, "HS256"), KeySet([secret]), RULES, now_ms=NOW_S * 1000)
+
+
+def test_the_message_needs_its_header_and_its_end_and_may_have_extensions_first() -> None:
+    step = BearerExchange(KEYS, RULES, NOW_S * 1000).step(f"n,,\x01a=1\x01b=2\x01auth=Bearer  {signed()}\x01\x01".encode())
+    assert (step.reply, step.authenticated.principal) == (b"", Principal("alice"))  # any other reply reports a failure
+    for text in (f"p=tls-unique,,\x01auth=Bearer {signed()}\x01\x01", f"n,,\x01auth=Bearer {signed()}\x01a=1\x01b=2"):
+        with pytest.raises(AuthenticationFailed, match="no bearer token"):
+            BearerExchange(KEYS, RULES, NOW_S * 1000).step(text.encode())

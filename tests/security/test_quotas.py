@@ -39,6 +39,14 @@ def test_the_most_precise_limit_applies(held: set[int]) -> None:
     assert found.sharers == QuotaEntity(user, None if first in SEPARATE_FOR_USER else "app")
 
 
+@pytest.mark.parametrize("index", range(len(ORDER)))
+def test_each_kind_of_limit_applies_if_there_is_no_more_precise_one(index: int) -> None:
+    limits = Map(
+        {QuotaEntity(*entity): Map({PRODUCER_BYTE_RATE: float(rank)}) for rank, entity in enumerate(ORDER) if rank >= index}
+    )
+    assert limit_of_client(limits, PRODUCER_BYTE_RATE, "alice", "app").value == index
+
+
 @given(steps=st.lists(st.tuples(st.integers(0, 15), st.integers(1, 1_000)), min_size=1, max_size=40))
 def test_no_period_has_more_than_its_share_and_the_reserve(steps: list[tuple[int, int]]) -> None:
     """The wait ends when every period until now is within ten seconds' worth more than its length. Compared with a naive twin."""

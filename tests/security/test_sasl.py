@@ -17,6 +17,7 @@ from quorumlog.security.sasl.accounts import Accounts, credential_of, example_of
 from quorumlog.security.sasl.exchange import Authenticated, AuthenticationFailed
 from quorumlog.security.sasl.plain import PlainExchange
 from quorumlog.security.sasl.scram import ScramExchange
+from quorumlog.security.sasl.session import SaslSession
 from quorumlog.security.sasl.tokens import account_of_token
 from quorumlog.security.tokens import hmac_of, password_of, token_id_of
 
@@ -198,3 +199,44 @@ def test_a_password_of_a_mechanism_that_is_not_offered_counts_only_if_the_user_h
     users = Accounts(held, b"secret", offered=frozenset({SHA_512}))
     logins = (("ann", "old"), ("ann", "new"), ("bob", "only"))
     assert [users.with_password(*login) is not None for login in logins] == [False, True, True]
+
+
+def test_a_scram_client_can_name_only_itself_as_the_authorization_id() -> None:
+    users = accounts(("alice", SHA_256, "right"))
+    ScramExchange(SHA_256, users, "n").step(b"n,a=alice,n=alice,r=c")
+    with pytest.raises(AuthenticationFailed, match="authorization id"):
+        ScramExchange(SHA_256, users, "n").step(b"n,a=bob,n=alice,r=c")
+
+
+@pytest.mark.parametrize("last", [b"", b"c=eSws,r=cn,p=AAAA"], ids=["no message of SCRAM", "another header"])
+def test_the_last_message_must_continue_the_first_one(last: bytes) -> None:
+    exchange = ScramExchange(SHA_256, accounts(("alice", SHA_256, "right")), "n")
+    exchange.step(b"n,,n=alice,r=c")
+    with pytest.raises(AuthenticationFailed, match="does not continue"):
+        exchange.step(last)
+
+
+@pytest.mark.parametrize(
+    ("expires_ms", "lifetime_max_ms", "lifetime_ms"),
+    [(None, 0, 0), (None, 500, 500), (3_000, 0, 2_000), (3_000, 500, 500), (1_001, 500, 1)],
+)
+def test_a_session_ends_with_its_credential_or_at_the_limit_of_the_node(
+    expires_ms: int | None, lifetime_max_ms: int, lifetime_ms: int
+) -> None:
+    """A lifetime of 0 has no end."""
+    session, alice = SaslSession(), Authenticated(Principal("alice"), expires_ms)
+    assert session.complete(alice, now=5.0, wall_ms=1_000, lifetime_max_ms=lifetime_max_ms) == lifetime_ms
+    assert session.ends_at == (5.0 + lifetime_ms / 1000 if lifetime_ms else float("inf"))
+
+
+def test_a_credential_that_expires_now_begins_no_session() -> None:
+    """Its lifetime of 0 would stand for a session without an end."""
+    with pytest.raises(AuthenticationFailed, match="has expired"):
+        SaslSession().complete(Authenticated(Principal("alice"), 1_000), now=5.0, wall_ms=1_000, lifetime_max_ms=0)
+
+
+def test_a_node_without_a_secret_accepts_no_token() -> None:
+    """Anybody could compute the password of a token from its id."""
+    token_id = token_id_of(bytes(16))
+    tokens = {token_id: DelegationToken("User:alice", "User:alice", (), issued_ms=0, expires_ms=7, max_ms=9)}
+    assert account_of_token(tokens, "", 6, token_id, SHA_256) is None

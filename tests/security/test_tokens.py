@@ -1,11 +1,13 @@
 """Delegation tokens: who gets which, how long it lives, and that nobody can forge one."""
 
 from dataclasses import replace
+from functools import partial
 
 import pytest
 
 from quorumlog.metadata.access.entries import DelegationToken
 from quorumlog.security.tokens import (
+    RENEWERS_MAX,
     TokenLifetimes,
     expired,
     expiring,
@@ -37,7 +39,10 @@ def test_only_the_secret_makes_a_valid_hmac() -> None:
             find({token_id: TOKEN}, SECRET, wrong)
 
 
-@pytest.mark.parametrize(("lifetime_ms", "ends"), [(-1, (100, 1_000)), (500, (100, 500)), (50, (50, 50)), (5_000, (100, 1_000))])
+@pytest.mark.parametrize(
+    ("lifetime_ms", "ends"),
+    [(-1, (100, 1_000)), (0, (100, 1_000)), (1, (1, 1)), (500, (100, 500)), (50, (50, 50)), (5_000, (100, 1_000))],
+)
 def test_lifetimes(lifetime_ms: int, ends: tuple[int, int]) -> None:
     """A client can only shorten the life of a token."""
     token = new_token(owner="User:a", requester="User:a", renewers=(), lifetime_ms=lifetime_ms, limits=LIMITS, now_ms=0)
@@ -77,3 +82,16 @@ def test_expired_tokens_are_found() -> None:
 
 def test_no_new_id_looks_like_an_option():
     assert all(new_token_id(bytes([first]) * 16)[0].isalpha() for first in range(256))
+
+
+def test_a_period_of_zero_renews_for_the_longest_time_but_expires_now() -> None:
+    ends = [renewed(TOKEN, by="User:bob", period_ms=period_ms, limits=LIMITS, now_ms=10).expires_ms for period_ms in (0, 1, 500)]
+    assert ends == [110, 11, 110]
+    assert expiring(TOKEN, by="User:alice", period_ms=0, now_ms=10) == replace(TOKEN, expires_ms=10)
+
+
+def test_the_number_of_renewers_is_limited() -> None:
+    create = partial(new_token, owner="User:urn:a", requester="User:a", lifetime_ms=0, limits=LIMITS, now_ms=0)
+    create(renewers=("User:b",) * RENEWERS_MAX)
+    with refused(ErrorCode.policy_violation):
+        create(renewers=("User:b",) * (RENEWERS_MAX + 1))
