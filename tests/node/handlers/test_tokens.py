@@ -4,6 +4,8 @@ import inspect
 from dataclasses import replace
 from typing import Any
 
+import pytest
+
 from quorumlog.node.api_table import API_TABLE
 from quorumlog.node.kafka.api import Call
 from quorumlog.security.authorizer import AccessPolicy
@@ -108,6 +110,43 @@ def test_the_permission_to_create_tokens_applies_only_to_the_user_that_it_names(
                     assert (made["principal_name"], made["token_requester_principal_name"]) == (owner, "alice")
                 else:
                     assert made["error_code"] == ErrorCode.delegation_token_authorization_failed
+        await stage.node.stop()
+
+    run(main())
+
+
+def test_a_token_is_shown_to_a_client_that_may_describe_it_or_the_tokens_of_its_owner() -> None:
+    """Only its parties get its HMAC, and the requester is one of them."""
+
+    async def main() -> None:
+        stage = await with_tokens()
+        made = await ask(stage, client("admin"), CREATE, owner_principal_type="User", owner_principal_name="urn:bob")
+        for operation, resource_type, name, codes in (
+            (Operation.DESCRIBE, ResourceType.DELEGATION_TOKEN, made["token_id"], [b""]),
+            (Operation.DESCRIBE, ResourceType.DELEGATION_TOKEN, "another", []),
+            (Operation.DESCRIBE_TOKENS, ResourceType.USER, "User:urn:bob", [b""]),
+            (Operation.DESCRIBE_TOKENS, ResourceType.USER, "User:admin", []),
+        ):
+            permit(stage, [acl_for(operation, resource_type, name)])
+            assert [token["hmac"] for token in (await ask(stage, client("alice"), DESCRIBE, owners=None))["tokens"]] == codes
+        [token] = (await ask(stage, client("admin"), DESCRIBE, owners=None))["tokens"]
+        assert (token["hmac"], token["principal_name"], token["token_requester_principal_name"]) == (
+            made["hmac"],
+            "urn:bob",
+            "admin",
+        )
+        ending = await ask(stage, client("admin"), EXPIRE, hmac=made["hmac"], expiry_time_period_ms=1_000)
+        assert ending["expiry_timestamp_ms"] == pytest.approx(made["issue_timestamp_ms"] + 1_000, abs=500)
+        await stage.node.stop()
+
+    run(main())
+
+
+def test_an_anonymous_client_gets_no_token_on_a_listener_with_logins() -> None:
+    async def main() -> None:
+        stage = await with_tokens()
+        made = await ask(stage, Client("10.0.0.1", LISTENER), CREATE)
+        assert made["error_code"] == ErrorCode.delegation_token_request_not_allowed
         await stage.node.stop()
 
     run(main())

@@ -1,0 +1,176 @@
+"""Push subscriptions and mirrors act later with the permissions of a server, so their creator must have these itself."""
+
+import base64
+from dataclasses import replace
+
+import pytest
+
+from quorumlog.metadata.configs.subscription import AUTHORIZATION, AUTHORIZATION_REQUIRED, SECRET
+from quorumlog.security.client import Client
+from quorumlog.security.principal import Principal
+from quorumlog.wire.acls import Operation, ResourceType
+from quorumlog.wire.codes import ApiKey, ErrorCode
+from tests.fakes.virtual_time import run
+from tests.node.handlers.test_all_apis import create
+from tests.node.handlers.test_permissions import ALICE, acl_for, guarded_stage
+
+MIRROR, SUBSCRIPTION = 100, 102
+ROOT, BOB = Client("10.0.0.1"), Client("10.0.0.3", principal=Principal("bob"))
+SIGNING_SECRET = "whsec_" + base64.b64encode(bytes(24)).decode()
+URL = "https://receiver.invalid/hook"
+CONFIGURE, READ_GROUP = (acl_for(operation, ResourceType.GROUP, "s") for operation in (Operation.ALTER_CONFIGS, Operation.READ))
+READ_TOPIC = acl_for(Operation.READ, ResourceType.TOPIC, "t")
+ALTER_CLUSTER = acl_for(Operation.ALTER, ResourceType.CLUSTER)
+OF_OWNER = [CONFIGURE, READ_GROUP, READ_TOPIC]
+
+
+class SecuredNode:
+    """A node that enforces ACLs, with the topic `t`. Its subscription or mirror has the name `s`."""
+
+    def __init__(self):
+        self.stage = guarded_stage()
+
+    async def permit(self, *acls):
+        """Replace all ACLs."""
+        anything = {"resource_type_filter": 1, "pattern_type_filter": 1, "operation": 1, "permission_type": 1}
+        names = dict.fromkeys(("resource_name_filter", "principal_filter", "host_filter"))
+        await self.stage.ask(ApiKey.DELETE_ACLS, 3, {"filters": [anything | names]})
+        fields = ("resource_type", "resource_name", "principal", "host", "operation")
+        allowed = {"resource_pattern_type": 3, "permission_type": 3}
+        creations = [{name: getattr(acl, name) for name in fields} | allowed for acl in acls]
+        await self.stage.ask(ApiKey.CREATE_ACLS, 3, {"creations": creations})
+
+    async def alter(self, client, settings, kind=SUBSCRIPTION):
+        configs = [{"name": key, "config_operation": int(value is None), "value": value} for key, value in settings.items()]
+        request = {"resources": [{"resource_type": kind, "resource_name": "s", "configs": configs}]}
+        return (await self.stage.ask_as(client, ApiKey.INCREMENTAL_ALTER_CONFIGS, 1, request))["responses"][0]["error_code"]
+
+    async def subscribe(self, client, **more):
+        topic_id = str(self.stage.node.cluster.image.topics["t"].topic_id)
+        settings = {"id": "0" * 32, "topic": "t", "topic.id": topic_id, "url": URL, SECRET: SIGNING_SECRET, "state": "running"}
+        return await self.alter(client, settings | more)
+
+    async def describe(self, client=ROOT, keys=None):
+        """Return the settings, or the error code."""
+        request = {"resources": [{"resource_type": SUBSCRIPTION, "resource_name": "s", "configuration_keys": keys}]}
+        [result] = (await self.stage.ask_as(client, ApiKey.DESCRIBE_CONFIGS, 4, request))["results"]
+        return result["error_code"] or {entry["name"]: entry["value"] for entry in result["configs"]}
+
+
+def on_node(scenario):
+    async def main():
+        node = SecuredNode()
+        await node.stage.start()
+        await create(node.stage, "t")
+        await node.permit(*OF_OWNER)
+        await scenario(node)
+        await node.stage.node.stop()
+
+    run(main())
+
+
+def test_a_subscription_needs_the_permissions_of_a_consumer_and_runs_only_while_its_owner_has_them():
+    async def scenario(node):
+        await node.permit(CONFIGURE, READ_GROUP)
+        assert await node.subscribe(ALICE) == ErrorCode.topic_authorization_failed
+        await node.permit(CONFIGURE, READ_TOPIC)
+        assert await node.subscribe(ALICE) == ErrorCode.group_authorization_failed
+        await node.permit(*OF_OWNER)
+        assert await node.subscribe(ALICE) == ErrorCode.none
+        for acls, state in (
+            ([READ_GROUP], "denied"),
+            ([READ_TOPIC], "denied"),
+            ([READ_GROUP, replace(READ_TOPIC, host=BOB.host)], "denied"),
+            ([READ_GROUP, replace(READ_TOPIC, host=ALICE.host)], "running"),
+        ):
+            await node.permit(*acls)
+            assert await node.describe(keys=["state", "owner"]) == {"state": state, "owner": "User:alice 10.0.0.2"}
+
+    on_node(scenario)
+
+
+def test_another_user_becomes_the_owner_by_choosing_the_url_but_not_by_resuming():
+    async def scenario(node):
+        await node.subscribe(ALICE, state="paused")
+        await node.permit(*(replace(acl, principal="User:bob") for acl in OF_OWNER))
+        assert await node.alter(BOB, {"topic": "t", "state": "running"}) == ErrorCode.policy_violation
+        assert await node.alter(BOB, {"topic": "t", "timeout.ms": "500"}) == ErrorCode.none
+        assert await node.describe(keys=["state", "owner"]) == {"state": "paused", "owner": "User:alice 10.0.0.2"}
+        assert await node.alter(BOB, {"topic": "t", "url": URL, "state": "running"}) == ErrorCode.none
+        assert await node.describe(keys=["state", "owner"]) == {"state": "running", "owner": "User:bob 10.0.0.3"}
+
+    on_node(scenario)
+
+
+def test_only_an_administrator_can_name_another_owner_or_none():
+    async def scenario(node):
+        assert await node.subscribe(ALICE, owner="User:alice 10.0.0.2") == ErrorCode.none
+        for owner in ("User:ANONYMOUS 10.0.0.1", None):
+            await node.permit(*OF_OWNER)
+            assert await node.alter(ALICE, {"topic": "t", "owner": owner}) == ErrorCode.cluster_authorization_failed
+            await node.permit(*OF_OWNER, ALTER_CLUSTER)
+            assert await node.alter(ALICE, {"topic": "t", "owner": owner}) == ErrorCode.none
+        assert await node.alter(ALICE, {"topic": "t"}) == ErrorCode.none
+        assert await node.describe(keys=["owner"]) == {"owner": "User:alice 10.0.0.2"}
+
+    on_node(scenario)
+
+
+def test_the_subscription_of_a_deleted_user_stops_although_its_acls_remain():
+    async def scenario(node):
+        user = {"name": "urn:ann b", "mechanism": 1}
+        credential = user | {"iterations": 4_096, "salt": b"salt", "salted_password": bytes(32)}
+        await node.stage.ask(ApiKey.ALTER_USER_SCRAM_CREDENTIALS, 0, {"upsertions": [credential]})
+        await node.permit(*(replace(acl, principal="User:urn:ann b") for acl in OF_OWNER))
+        assert await node.subscribe(Client("10.0.0.4", principal=Principal(user["name"]))) == ErrorCode.none
+        assert await node.describe(keys=["state", "owner"]) == {"state": "running", "owner": "User:urn:ann%20b 10.0.0.4 account"}
+        await node.stage.ask(ApiKey.ALTER_USER_SCRAM_CREDENTIALS, 0, {"deletions": [user]})
+        assert await node.describe(keys=["state"]) == {"state": "denied"}
+
+    on_node(scenario)
+
+
+@pytest.mark.parametrize("more", [{}, {"owner": None}], ids=["the node deletes the owner", "the client does"])
+def test_a_subscription_is_deleted_without_the_permission_to_read_its_topic(more):
+    async def scenario(node):
+        await node.subscribe(ALICE)
+        await node.permit(CONFIGURE)
+        settings = dict.fromkeys(("id", "topic", "topic.id", "url", SECRET, "state"))
+        assert await node.alter(ALICE, settings | more) == ErrorCode.none
+        assert await node.describe() == {}
+
+    on_node(scenario)
+
+
+def test_the_secrets_of_a_subscription_are_shown_only_by_name_to_a_client_that_could_replace_them():
+    async def scenario(node):
+        await node.subscribe(ALICE)
+        assert await node.describe(ALICE, [SECRET]) == {SECRET: SIGNING_SECRET}
+        assert (
+            await node.alter(ALICE, {"topic": "t", AUTHORIZATION: "Bearer a", AUTHORIZATION_REQUIRED: "true"}) == ErrorCode.none
+        )
+        assert await node.describe(ALICE, [SECRET]) == ErrorCode.invalid_request  # an older gateway would omit the header
+        assert await node.describe(ALICE, [SECRET, AUTHORIZATION]) == {SECRET: SIGNING_SECRET, AUTHORIZATION: "Bearer a"}
+        for acls in ([CONFIGURE], [READ_GROUP, acl_for(Operation.DESCRIBE_CONFIGS, ResourceType.GROUP, "s")]):
+            await node.permit(*acls)
+            assert await node.describe(ALICE, [SECRET, AUTHORIZATION]) == ErrorCode.group_authorization_failed
+            assert {SIGNING_SECRET, "Bearer a"}.isdisjoint((await node.describe(ALICE)).values())
+            assert not (await node.describe(ALICE, [AUTHORIZATION])).get(AUTHORIZATION)
+
+    on_node(scenario)
+
+
+def test_only_an_administrator_chooses_the_source_of_a_mirror_that_copies_acls():
+    async def scenario(node):
+        configure = acl_for(Operation.ALTER_CONFIGS, ResourceType.CLUSTER)
+        source, rules = {"bootstrap.servers": "127.0.0.1:1", "state": "paused", "topics": "a"}, {"rules": "true"}
+        await node.permit(configure)
+        assert await node.alter(ALICE, source, MIRROR) == ErrorCode.none
+        assert await node.alter(ALICE, rules, MIRROR) == ErrorCode.cluster_authorization_failed
+        await node.permit(configure, ALTER_CLUSTER)
+        assert await node.alter(ALICE, rules, MIRROR) == ErrorCode.none
+        await node.permit(configure)
+        assert await node.alter(ALICE, source, MIRROR) == ErrorCode.cluster_authorization_failed
+        assert await node.alter(ALICE, {"topics": "b"}, MIRROR) == ErrorCode.none
+
+    on_node(scenario)
