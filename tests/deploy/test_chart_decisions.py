@@ -240,6 +240,14 @@ def test_a_certificate_names_its_owner_and_is_replaced_with_the_ca(server, kuber
         certificate(secret).verify_directly_issued_by(certificate("q-ca"))
 
 
+def test_a_scale_up_issues_the_certificate_of_the_new_node_and_keeps_the_others(server, kubernetes):
+    now = datetime.datetime.now(datetime.UTC)
+    issue_certificates(kubernetes, RELEASE, replace(CERTIFIED, certificates=CERTIFIED.certificates[:1]), now)
+    first = kubernetes.secret("q-node-1")
+    issue_certificates(kubernetes, RELEASE, CERTIFIED, now)
+    assert kubernetes.secret("q-node-1") == first and "q-node-4" in server.secrets
+
+
 # --- the start of a pod
 
 
@@ -255,6 +263,7 @@ def start(server, kubernetes, tmp_path):
         pod = Pod(node, machine, "zone of the pod", memory_bytes, tmp_path / "data")
         initialize(kubernetes, replace(RELEASE, **values), pod, Shared(tmp_path), connect)
         exports = [shlex.split(line) for line in Shared(tmp_path).environment.read_text().splitlines()]
+        assert {command for command, _ in exports} == {"export"}
         return dict(assignment.split("=", 1) for _, assignment in exports)
 
     return run
@@ -282,7 +291,9 @@ def test_each_listener_of_a_node_needs_tls_and_a_login(kubernetes, start, tmp_pa
     assert config.kafka_listen == "INTERNAL://0.0.0.0:9092,EXTERNAL://0.0.0.0:9094"
     assert config.kafka_advertised == "INTERNAL://q-4.q-nodes.shop.svc:9092,EXTERNAL://kafka-4:30004"
     assert (config.node_id, config.cluster_id, config.super_users) == (4, "prod", "User:admin;User:ops")
-    assert (list(config.voter_addresses), config.quorum_learner, config.auto_create_topics) == ([1, 2, 3], True, False)
+    assert config.voters == ",".join(f"{voter}@q-{voter}.q-nodes.shop.svc:9192" for voter in (1, 2, 3))
+    assert (config.peer_advertised, environment["QUORUMLOG_DATA_DIR"]) == ("q-4.q-nodes.shop.svc:9192", "/data/node")
+    assert (config.quorum_learner, config.auto_create_topics) == (True, False)
     assert (config.certs_dir, config.http_users_file) == (str(shared.certs), str(shared.http_users))
     assert (config.tls_certificate_file, config.tls_key_file) == (f"{shared.certs}/node-4.pem", f"{shared.certs}/node-4.key")
     assert shared.http_users.read_text() == f"metrics:{kubernetes.password('metrics')}\n"
