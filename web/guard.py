@@ -62,9 +62,9 @@ class Guard(ABC):
     async def _serve(self, request: Request, send: Send) -> None:
         """Check the body and the login, and call the application."""
 
+    @abstractmethod
     def _allows_other_site(self, request: Request) -> bool:
         """Return whether a page of another site may send this request."""
-        return False
 
     def _more_headers(self, request: Request) -> Mapping[str, str]:
         """Return the headers to add to the response, beyond `HEADERS`."""

@@ -9,6 +9,7 @@ from dataclasses import replace
 from urllib.parse import urlsplit
 
 import pytest
+from starlette.datastructures import Headers
 
 from quorumlog.admin import InvalidInput, Security, Servers
 from quorumlog.local.certificates import listener_pair, make_certificates
@@ -16,6 +17,7 @@ from quorumlog.local.secured import LIFE
 from quorumlog.web import connections
 from quorumlog.web.console import Console, Settings
 from quorumlog.web.console.server import STATIC
+from quorumlog.web.guard import foreign_name, is_from_other_site
 from tests.web.conftest import Api
 
 NOWHERE = "nowhere"  # no address: a request to the cluster fails before it opens a socket
@@ -181,3 +183,14 @@ def test_the_description_names_the_streams(alone):
 def test_the_libraries_of_the_page_have_their_licences():
     libraries = {file.stem for file in (STATIC / "vendor").glob("*.js")} - {"hooks"}
     assert libraries == {file.stem for file in (STATIC / "vendor").glob("*.LICENSE")}
+
+
+def test_a_host_name_may_end_in_a_dot_and_an_address_that_a_person_types_is_no_other_site():
+    for host, named in (("console.example.com.", "console.example.com"), ("console.example.com", "Console.example.com.")):
+        assert foreign_name(Headers({"host": host}), [named]) is None
+    assert not is_from_other_site(Headers({"sec-fetch-site": "none"}))
+
+
+@pytest.mark.parametrize("registry", ["http://localhost:1", "http://[::1]:1,http://127.0.0.1", "https://registry"])
+def test_passwords_may_go_to_a_registry_on_loopback_or_with_tls(registry):
+    Settings(replace(WITH_LOGINS, registry=registry, registry_login="a:b"))
