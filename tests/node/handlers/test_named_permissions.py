@@ -1,5 +1,6 @@
 """ACLs that name one resource, or the cluster instead: what a client may do and see with exactly these."""
 
+import struct
 from uuid import UUID
 
 import pytest
@@ -173,5 +174,31 @@ def test_a_client_can_request_the_name_under_which_it_has_logged_in():
 
     async def main(stage, _topic_id):
         assert (await stage.ask_as(ALICE, ApiKey.FIND_COORDINATOR, 3, {"key_type": USER}))["host"] == "alice"
+
+    on_stage(main)
+
+
+def test_a_share_group_lists_only_the_topics_that_the_client_may_describe():
+    async def main(stage, _topic_id):
+        await create(stage, "secret")
+        topics = [{"topic_name": name, "partitions": [{"partition_index": 0, "start_offset": 0}]} for name in ("secret", "t")]
+        assert not codes_in(await stage.ask(ApiKey.ALTER_SHARE_GROUP_OFFSETS, 0, {"group_id": "queue", "topics": topics}))
+        permit(stage, [acl_for(DESCRIBE, GROUP, "queue"), acl_for(DESCRIBE, TOPIC, "t")])
+        response = await stage.ask_as(
+            ALICE, ApiKey.DESCRIBE_SHARE_GROUP_OFFSETS, 0, {"groups": [{"group_id": "queue", "topics": None}]}
+        )
+        assert [topic["topic_name"] for topic in response["groups"][0]["topics"]] == ["t"]
+
+    on_stage(main)
+
+
+def test_a_user_outside_tenants_joins_a_classic_group_without_permissions_for_its_topics():
+    """As in Kafka. Only its fetches are refused."""
+
+    async def main(stage, _topic_id):
+        permit(stage, [acl_for(READ, GROUP, "own")])
+        protocols = [{"name": "range", "metadata": struct.pack(">hih1si", 0, 1, 1, b"t", -1)}]
+        request = {"group_id": "own", "session_timeout_ms": 10_000, "protocol_type": "consumer", "protocols": protocols}
+        assert (await stage.ask_as(ALICE, ApiKey.JOIN_GROUP, 5, request))["error_code"] == ErrorCode.member_id_required
 
     on_stage(main)
