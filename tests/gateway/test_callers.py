@@ -5,6 +5,7 @@ import base64
 import json
 from contextlib import AsyncExitStack, ExitStack, nullcontext
 from dataclasses import replace
+from unittest.mock import Mock
 
 import pytest
 
@@ -295,6 +296,27 @@ def test_a_busy_user_leaves_requests_for_others_and_for_new_logins(gateway, logi
     monkeypatch.setattr(slots, "REQUESTS_MAX", 8)
     for _ in range(2):
         asyncio.run(requests())
+
+
+def test_tokens_that_are_not_verified_yet_leave_requests_for_known_users(gateway, logins, monkeypatch):
+    monkeypatch.setattr(slots, "REQUESTS_MAX", 4)
+    logins.meanwhile = lambda: call(gateway, bearer(logins, None))
+    with refused(429):
+        logins.meanwhile()
+    assert logins.count == 2
+
+
+def test_the_limits_of_consumers_and_streams_apply_to_each_user(logins, monkeypatch):
+    monkeypatch.setattr(callers, "INSTANCES_OF_USER_MAX", 1)
+    monkeypatch.setattr(callers, "READS_OF_USER_MAX", 1)
+    monkeypatch.setattr("quorumlog.web.gateway.instances.Instance", Mock())
+    gateway = Callers(Listening(WITH_LOGINS))
+    for user, is_admitted in (("ann", True), ("ann", False), ("bob", True)):
+        caller = call(gateway, basic(user)).caller
+        with nullcontext() if is_admitted else refused(429):
+            caller.instances.create("group", f"number {len(caller.instances)}", Mock())
+        with nullcontext() if is_admitted else refused(429):
+            caller.reads.take(user)
 
 
 def test_without_logins_one_client_may_have_all_requests(monkeypatch):

@@ -261,7 +261,7 @@ def test_a_rule_ends_also_if_the_node_does_not_see_its_deletion(records: tuple[(
     images = [Image("c", access=Access(acls=Map({allow("orders"): True})))]
     judge = Authorizer(lambda: images[-1], ENFORCED)
     assert judge.allows(ALICE, READ, TOPIC, "orders")
-    images += [Image("c", access=Access(acls=Map({allow(name): True}))) for name in ("other", "third")]
+    images += [Image("c", access=replace(images[0].access, acls=Map({allow(name): True}))) for name in ("other", "third")]
     judge.on_image(images[0 if records is None else 1], images[-1], records)
     assert not judge.allows(ALICE, READ, TOPIC, "orders")
 

@@ -110,6 +110,7 @@ def test_only_an_administrator_can_name_another_owner_or_none():
             assert await node.alter(ALICE, {"topic": "t", "owner": owner}) == ErrorCode.cluster_authorization_failed
             await node.permit(*OF_OWNER, ALTER_CLUSTER)
             assert await node.alter(ALICE, {"topic": "t", "owner": owner}) == ErrorCode.none
+        assert (await node.describe())["state"] == "running"
         assert await node.alter(ALICE, {"state": "paused"}) == ErrorCode.none  # it needs no READ, so it makes no owner
         assert not (await node.describe()).get("owner")
         assert await node.alter(ALICE, {"topic": "t"}) == ErrorCode.none
