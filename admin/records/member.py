@@ -12,7 +12,7 @@ from quorumlog.admin.settings.servers import Servers
 from quorumlog.wire.ids import TopicPartition
 
 from . import clients
-from .reading import BATCH_MAX, POLL_S, partition_of
+from .polling import BATCH_MAX, POLL_S, partition_of
 
 
 class Member:

@@ -9,7 +9,7 @@ import time
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from operator import methodcaller
 from types import TracebackType
-from typing import TYPE_CHECKING, Any, NamedTuple, Self
+from typing import Any, NamedTuple, Self
 
 import confluent_kafka
 from confluent_kafka import KafkaError, KafkaException, Message
@@ -20,12 +20,12 @@ from quorumlog.wire.ids import TopicPartition
 
 from . import clients
 from .continuity import OUT_OF_RANGE, UNKNOWN, Gap, Position
+from .member import Member
+from .polling import BATCH_MAX, POLL_S, partition_of
 from .positions import Span
 
-__all__ = ["Batching", "Gap", "Polled", "Reader"]
+__all__ = ["Batching", "Gap", "Member", "Polled", "Reader", "partition_of"]
 
-POLL_S = 0.2
-BATCH_MAX = 500
 QUIET_S = 30.0  # longer than a failover; a partition without a leader sends nothing
 SETTINGS = {
     "auto.offset.reset": "earliest",  # retention may overtake a slow reader
@@ -288,11 +288,6 @@ def low_memory_settings(servers: Servers) -> dict[str, Any]:
     return SMALL_QUEUE | ({} if sizes.keys() & dict(servers.tuning) else sizes)
 
 
-def partition_of(message: Message) -> TopicPartition:
-    """Return the topic and the partition of a record."""
-    return TopicPartition(message.topic() or "", message.partition() or 0)
-
-
 def reads_committed(servers: Servers) -> bool:
     """Return whether consumers with these settings read only committed records, and so stop at an open transaction."""
     return dict(servers.tuning).get("isolation.level", "").lower() != "read_uncommitted"
@@ -301,15 +296,3 @@ def reads_committed(servers: Servers) -> bool:
 # Names that this module had in version 0.3.
 frugal = low_memory_settings
 place_of = partition_of
-
-if TYPE_CHECKING:
-    from .member import Member as Member  # noqa: PLC0414 - the alias exports it
-else:
-
-    def __getattr__(name: str) -> object:
-        """Return `Member` on first use, because its present module imports this one."""
-        if name != "Member":
-            raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-        from .member import Member
-
-        return Member
