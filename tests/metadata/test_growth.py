@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from quorumlog.coordinators.groups.holds import Holds
+from quorumlog.coordinators.groups.holds import PartitionGate
 from quorumlog.metadata import requests
 from quorumlog.metadata.configs.alter import alter_configs
 from quorumlog.metadata.growth import GROWTH, Step, parse_steps, steps_of, steps_text, waiting_children
@@ -71,7 +71,7 @@ def test_examples(text, positions, waiting):
 def test_a_group_without_commits_waits_only_while_it_may_be_behind():
     draft, positions = topic(), {0: 1}
     assert [alter(draft, "t", f"{GROWTH}=2>4"), grow(draft, 4), alter(draft, "t", f"{GROWTH}=2>4:5,5")] == [OK] * 3
-    holds = Holds(lambda _group, _topic, partition: positions.get(partition))
+    holds = PartitionGate(lambda _group, _topic, partition: positions.get(partition))
 
     def withheld(now, members=("a",)):
         return holds.withheld(draft.image, "g", members, "t", now)
@@ -85,7 +85,7 @@ def test_a_group_without_commits_waits_only_while_it_may_be_behind():
 def test_a_withheld_parent_does_not_show_that_a_group_is_behind():
     draft = topic(partitions=4)
     assert alter(draft, "t", f"{GROWTH}=1>2:10;2>4:10,5") == OK
-    holds = Holds(lambda _group, _topic, partition: {1: 0}.get(partition))
+    holds = PartitionGate(lambda _group, _topic, partition: {1: 0}.get(partition))
     assert [holds.withheld(draft.image, "g", ["a"], "t", now) for now in (0, 30)] == [{1, 2, 3}, {3}]
 
 

@@ -207,7 +207,7 @@ class Script:
     def _report(self, n) -> None:
         partition, position = self.running[n], self.running[n].follower.position()
         torn_tail = None if partition.damage.is_certain else TornTail(n, position.last_epoch, position.fetch_offset)
-        self._say(f"n{n} -> controller {'torn_tail' if torn_tail else 'damage'} at {partition.damage.offset}")
+        self._say(f"n{n} -> controller {'torn tail' if torn_tail else 'damage'} at {partition.damage.offset}")
         self._request(ReportDamage(n, self._broker_epoch(n), self.topic_id, 0, torn_tail))
 
     def _flip(self, n, offset) -> None:
@@ -237,7 +237,7 @@ def _described(partition) -> str:
     log, damage = partition.log, partition.damage
     end = log.end_offset if damage is None else damage.offset
     batches = log.read(0, limit=end, max_bytes=1 << 20).buffers
-    rest = "" if damage is None else f", {'damage' if damage.is_certain else 'torn_tail'} at {damage.offset}"
+    rest = "" if damage is None else f", {'damage' if damage.is_certain else 'torn tail'} at {damage.offset}"
     return f"[{_shown(batches)}], synced {partition.flushed_offset}, high watermark {partition.high_watermark}{rest}"
 
 

@@ -59,7 +59,7 @@ def test_a_copy_whose_records_are_all_deleted_still_skips_none():
 def test_the_last_batch_is_compared_although_its_beginning_is_deleted_and_a_filler_follows():
     mirror = Mirror()
     mirror.take(WHOLE, filler(2, 4, -1), start=1)
-    mirror.copy.torn_tail()
+    mirror.copy.require_comparison()
     assert mirror.copy.fetch_offset == 1
     with pytest.raises(Diverged):
         mirror.take(plain(0, b"x", b"y"), start=1)
@@ -68,7 +68,7 @@ def test_the_last_batch_is_compared_although_its_beginning_is_deleted_and_a_fill
 def test_a_source_that_lacks_only_the_last_record_is_noticed():
     mirror = Mirror()
     mirror.take(WHOLE)
-    mirror.copy.torn_tail()
+    mirror.copy.require_comparison()
     with pytest.raises(SourceBehind, match="ends at offset 1"):
         mirror.take(end=1)
 
@@ -96,7 +96,7 @@ def test_a_batch_that_spans_the_end_of_the_copy_is_another_history():
 def test_compaction_explains_a_changed_batch_only_if_it_is_the_same_one(ours, theirs, is_same):
     mirror = Mirror(COMPACTED)
     mirror.take(ours)
-    mirror.copy.torn_tail()
+    mirror.copy.require_comparison()
     with nullcontext() if is_same else pytest.raises(Diverged):
         mirror.take(theirs, plain(2, b"c"))
     assert mirror.partition.log_end_offset == 2 + is_same
