@@ -14,7 +14,8 @@ from confluent_kafka import OFFSET_STORED, KafkaError, KafkaException, Message
 
 from quorumlog.admin import AdminError, Servers, TopicPartition
 from quorumlog.admin.records import clients
-from quorumlog.admin.records.reading import BATCH_MAX, low_memory_settings, partition_of
+from quorumlog.admin.records.polling import BATCH_MAX
+from quorumlog.admin.records.reading import low_memory_settings, partition_of
 
 from . import CLIENT_ID
 from .failures import Code, Rejected
