@@ -6,7 +6,7 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 
-from .stage import Stage
+from .stage import AttackedNode
 
 SEED = 20_260_101
 AT_ONCE = 32
@@ -17,7 +17,7 @@ class Attack:
     """`run` makes a number of attempts and counts how they ended. Every way to end that is not in `harmless` is a finding."""
 
     what: str
-    run: Callable[[Stage, int], Counter[str]]
+    run: Callable[[AttackedNode, int], Counter[str]]
     harmless: frozenset[str]
     count: int  # attempts, unless the caller chooses another number
     count_quick: int  # for a functional test

@@ -14,7 +14,7 @@ from tests.cluster.raw import RawConnection, framed, request_frame
 from tests.wire.mutations import mutate
 
 from .attack import Attack, repeated
-from .stage import Stage
+from .stage import AttackedNode
 
 ALERT, HANDSHAKE = 0x15, 0x16  # types of TLS records
 REFUSED, CLOSED, HELLO = "refused with an alert", "closed", "answered with a hello"
@@ -39,11 +39,11 @@ def hello() -> bytes:
     return outgoing.read()
 
 
-def malformed(stage: Stage, count: int) -> Counter[str]:
+def malformed(stage: AttackedNode, count: int) -> Counter[str]:
     return repeated(partial(_send_malformed, stage, hello()), count)
 
 
-def _send_malformed(stage: Stage, good: bytes, chance: random.Random) -> str:
+def _send_malformed(stage: AttackedNode, good: bytes, chance: random.Random) -> str:
     noises = (
         chance.randbytes(chance.randrange(1, 2000)),
         framed(request_frame("api_versions", 0, {})),
@@ -57,7 +57,7 @@ def _send_malformed(stage: Stage, good: bytes, chance: random.Random) -> str:
     return first_reply(stage, chance.choice(noises), ends=True)
 
 
-def first_reply(stage: Stage, data: bytes, *, ends: bool) -> str:
+def first_reply(stage: AttackedNode, data: bytes, *, ends: bool) -> str:
     """How the node responds to these first bytes. `ends`: the client sends nothing after them."""
     with stage.connect() as connection:
         with suppress(OSError):  # it may have refused the first bytes already
@@ -78,7 +78,7 @@ def reply_of(connection: RawConnection) -> str:
     return {b"": CLOSED, bytes([ALERT]): REFUSED, bytes([HANDSHAKE]): HELLO}.get(reply, "answered without TLS")
 
 
-def burst(stage: Stage, count: int) -> Counter[str]:
+def burst(stage: AttackedNode, count: int) -> Counter[str]:
     """Hundreds of clients that are connected already send their first message at the same time."""
     good, outcomes = hello(), Counter[str]()
     for first in range(0, count, BURST):
@@ -91,7 +91,7 @@ def burst(stage: Stage, count: int) -> Counter[str]:
     return outcomes
 
 
-def slow(stage: Stage, count: int) -> Counter[str]:
+def slow(stage: AttackedNode, count: int) -> Counter[str]:
     """All connections at once. Most stay half-open; each tenth sends one byte after the other."""
     good = hello()
     opened = []
@@ -127,7 +127,7 @@ def _state(connection: RawConnection, opened_at: float) -> str:
     return CLOSED
 
 
-def downgrade(stage: Stage, count: int) -> Counter[str]:
+def downgrade(stage: AttackedNode, count: int) -> Counter[str]:
     good = hello()
 
     def attempt(chance: random.Random) -> str:
@@ -137,12 +137,12 @@ def downgrade(stage: Stage, count: int) -> Counter[str]:
     return repeated(attempt, count)
 
 
-def renegotiation(stage: Stage, count: int) -> Counter[str]:
+def renegotiation(stage: AttackedNode, count: int) -> Counter[str]:
     """Python's own TLS cannot request it, so this uses the command `openssl`."""
     return Counter(_renegotiate(stage) for _ in range(count))
 
 
-def _renegotiate(stage: Stage) -> str:
+def _renegotiate(stage: AttackedNode) -> str:
     command = ["openssl", "s_client", "-connect", stage.address, "-tls1_2"]
     try:
         client = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)

@@ -18,7 +18,7 @@ from quorumlog.wire.errors import ErrorCode
 from tests.wire.mutations import mutate
 
 from .attack import Attack, repeated
-from .stage import AUDIENCE, Stage
+from .stage import AUDIENCE, AttackedNode
 
 REFUSED, CLOSED, LET_IN = "refused", "closed", "authenticated"
 HARMLESS = frozenset({REFUSED, CLOSED})
@@ -26,7 +26,7 @@ CONTINUES = b"r="  # the server's first message of SCRAM
 ALLOWED_BYTES = 64 << 10  # of a request before authentication
 
 
-def attempt_login(stage: Stage, mechanism: str, messages: Sequence[bytes]) -> str:
+def attempt_login(stage: AttackedNode, mechanism: str, messages: Sequence[bytes]) -> str:
     """One connection and one exchange. The last message is wrong, if not one before it."""
     with stage.connect_securely() as connection:
         try:
@@ -49,11 +49,11 @@ def attempt_login(stage: Stage, mechanism: str, messages: Sequence[bytes]) -> st
 # --- malformed messages
 
 
-def malformed(stage: Stage, count: int) -> Counter[str]:
+def malformed(stage: AttackedNode, count: int) -> Counter[str]:
     return repeated(partial(_send_malformed, stage), count)
 
 
-def _send_malformed(stage: Stage, chance: random.Random) -> str:
+def _send_malformed(stage: AttackedNode, chance: random.Random) -> str:
     mechanism = chance.choice(("PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "OAUTHBEARER"))
     user = stage.insider.user.encode()
     first = b"n,,n=" + user + b",r=" + base64.b64encode(chance.randbytes(12))
@@ -73,7 +73,7 @@ def _send_malformed(stage: Stage, chance: random.Random) -> str:
 # --- tokens
 
 
-def tokens(stage: Stage, count: int) -> Counter[str]:
+def tokens(stage: AttackedNode, count: int) -> Counter[str]:
     """First a good one, so that a refusal of the others says something."""
     good = _signed(stage.provider_key, stage.provider_key.kid, _claims())
     if attempt_login(stage, "OAUTHBEARER", [_bearer(good)]) != LET_IN:
@@ -138,7 +138,7 @@ def _bearer(token: str) -> bytes:
 # --- guessed passwords
 
 
-def guesses(stage: Stage, count: int) -> Counter[str]:
+def guesses(stage: AttackedNode, count: int) -> Counter[str]:
     """Of one user, who can still connect from the same address."""
 
     def attempt(chance: random.Random) -> str:
@@ -149,7 +149,7 @@ def guesses(stage: Stage, count: int) -> Counter[str]:
     return outcomes
 
 
-def _attack(what: str, run: Callable[[Stage, int], Counter[str]], count: int, count_quick: int) -> Attack:
+def _attack(what: str, run: Callable[[AttackedNode, int], Counter[str]], count: int, count_quick: int) -> Attack:
     return Attack(what, run, HARMLESS, count, count_quick)
 
 

@@ -31,7 +31,7 @@ TIMEOUT_S = 60.0
 
 
 @dataclass(frozen=True, slots=True)
-class Stage:
+class AttackedNode:
     """One node: the attacks and the other clients meet in one process."""
 
     cluster: ListenersCluster
@@ -76,7 +76,7 @@ def administrator(cluster: ListenersCluster) -> AdminClient:
 
 
 @contextmanager
-def stage(*, is_quick: bool = False) -> Iterator[Stage]:
+def stage(*, is_quick: bool = False) -> Iterator[AttackedNode]:
     """A running node with its users."""
     key = RSAKey.generate_key(2048, auto_kid=True)
     with closing(Gate()) as gate, tempfile.TemporaryDirectory(prefix="quorumlog-attacks-") as name:
@@ -90,4 +90,4 @@ def stage(*, is_quick: bool = False) -> Iterator[Stage]:
             credential = ScramCredentialInfo(ScramMechanism.SCRAM_SHA_512, 4096)
             wanted = UserScramCredentialUpsertion(OUTSIDER, credential, password.encode())
             admin.alter_user_scram_credentials([wanted])[OUTSIDER].result(TIMEOUT_S)
-            yield Stage(cluster, insider, insider.as_user(OUTSIDER, password), key, is_quick)
+            yield AttackedNode(cluster, insider, insider.as_user(OUTSIDER, password), key, is_quick)

@@ -12,7 +12,7 @@ from tools.bench.meters import Meter
 
 from .attack import Attack
 from .neighbour import Neighbour, p99_ms
-from .stage import HELD_BYTES_MAX, Stage
+from .stage import HELD_BYTES_MAX, AttackedNode
 
 CALM_WINDOWS, CALM_WINDOW_S = 3, 1.5
 SLOWER_MAX = 2.0
@@ -57,7 +57,7 @@ class Result:
         }
 
 
-def calm(stage: Stage, neighbour: Neighbour) -> Calm:
+def calm(stage: AttackedNode, neighbour: Neighbour) -> Calm:
     """Measure the node and its other client without an attack, while this process uses a processor as it does in an attack."""
     assert stage.pid is not None, "the node does not run"
     neighbour.times_s()
@@ -71,7 +71,7 @@ def calm(stage: Stage, neighbour: Neighbour) -> Calm:
     return Calm(meter.peak_mib, found)
 
 
-def tried(name: str, attack: Attack, count: int, stage: Stage, neighbour: Neighbour, before: Calm) -> Result:
+def tried(name: str, attack: Attack, count: int, stage: AttackedNode, neighbour: Neighbour, before: Calm) -> Result:
     """Run an attack and judge it."""
     pid = stage.pid
     assert pid is not None, "the node does not run"

@@ -17,12 +17,12 @@ from quorumlog.wire.records.record import Record, build_batch
 from tests.cluster.raw import MEGABYTE, RawConnection, batch, eventually, fetch_body, framed, produce, produce_body, request_frame
 
 from .attack import Attack, repeated
-from .stage import TIMEOUT_S, Stage, administrator
+from .stage import TIMEOUT_S, AttackedNode, administrator
 
 REFUSED = "refused"
 
 
-def create(stage: Stage, names: Sequence[str]) -> None:
+def create(stage: AttackedNode, names: Sequence[str]) -> None:
     """Topics of one partition, unless they exist. They have a leader afterwards."""
     admin = administrator(stage.cluster)
     known = admin.list_topics(timeout=TIMEOUT_S).topics
@@ -43,7 +43,7 @@ UNREAD, UNREAD_BYTES = "unread", 20 * MEGABYTE
 HELD, CLOSED = "connected", "closed"
 
 
-def unread(stage: Stage, count: int) -> Counter[str]:
+def unread(stage: AttackedNode, count: int) -> Counter[str]:
     """Each requests 60 MB of records and reads nothing. Another client then gets its records."""
     create(stage, [UNREAD])
     large = batch(random.Random(1).randbytes(1_000_000))
@@ -77,7 +77,7 @@ BOMBS, BOMB_BYTES = "bombs", 128 * MEGABYTE
 BATCHES = 10  # of a request
 
 
-def bombs(stage: Stage, count: int) -> Counter[str]:
+def bombs(stage: AttackedNode, count: int) -> Counter[str]:
     """Requests with batches of less than 1 MB that become 128 MiB each."""
     create(stage, [BOMBS])
     record = Record(offset=0, timestamp=int(time.time() * 1000), value=bytes(BOMB_BYTES))
@@ -129,7 +129,7 @@ def _produced(names: list[str]) -> list[dict[str, Any]]:
     return [{"name": name, "partition_data": [{"index": 0, "records": records}]} for name in names]
 
 
-def forbidden(stage: Stage, count: int) -> Counter[str]:
+def forbidden(stage: AttackedNode, count: int) -> Counter[str]:
     """Requests with 20,000 names by a user without permissions: once with topics that exist, once with others."""
     create(stage, names(EXISTING, TOPICS))
     others = names("nothing", (ASKED // 10 if stage.is_quick else ASKED) - TOPICS)
@@ -152,7 +152,7 @@ def _response(connection: RawConnection, api: str, topics: list[str]) -> str:
     return str(connection.ask(api, version, **body_of(topics)).as_dict())
 
 
-def _compared_times(stage: Stage) -> Counter[str]:
+def _compared_times(stage: AttackedNode) -> Counter[str]:
     """Whether the time of a response reveals which topics exist: in turn, so that the load of the machine affects both."""
     outcomes: Counter[str] = Counter()
     with stage.log_in(stage.outsider) as connection:

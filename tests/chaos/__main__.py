@@ -28,7 +28,7 @@ from tests.chaos.result import ROOT, Result, described_version
 from tests.chaos.round import Course, Round
 from tests.chaos.schedule import Planned
 from tests.chaos.screen import Screen
-from tests.chaos.stage import Stage
+from tests.chaos.stage import FaultContext
 from tests.chaos.targets import Ability, Target, TargetError
 from tests.chaos.workloads import WORKLOADS, hanging, isolated, start
 from tests.chaos.workloads.queues import queue_counts
@@ -124,7 +124,7 @@ def run(
     with Screen(minutes * 60) as screen:
         plan = planned(target, seed=seed, seconds=minutes * 60, faults=faults, screen=screen)
         target.start()
-        stage = Stage(target)
+        stage = FaultContext(target)
         with HistoryWriter(kept / "history.jsonl") as history:
             work = start(target.bootstrap, history=history, seed=seed, kinds=workloads)
             if Ability.OBJECTS in target.abilities:
@@ -167,7 +167,7 @@ def planned(target: Target, *, seed: int, seconds: float, faults: Sequence[str],
     return plan
 
 
-def stopped_and_compared(stage: Stage, topics: Sequence[str], course: Course) -> list[str]:
+def stopped_and_compared(stage: FaultContext, topics: Sequence[str], course: Course) -> list[str]:
     """What differs between the replicas, once their nodes have stopped; those of lost nodes do not count."""
     try:
         stage.target.stop()

@@ -12,7 +12,7 @@ from tests.chaos.faults.damage import DamagedFile
 from tests.chaos.faults.sickness import Sickness
 from tests.chaos.schedule import Planned
 from tests.chaos.screen import Screen
-from tests.chaos.stage import Disorder, Place, Stage
+from tests.chaos.stage import Disorder, FaultContext, Place
 from tests.chaos.targets import TargetError
 from tests.chaos.workloads import Running, WorkloadError
 
@@ -62,7 +62,7 @@ class Course:
 class Round:
     """Owns nothing: target and work belong to the caller."""
 
-    def __init__(self, stage: Stage, work: Running, screen: Screen) -> None:
+    def __init__(self, stage: FaultContext, work: Running, screen: Screen) -> None:
         self._stage = stage
         self._work = work
         self._screen = screen

@@ -66,7 +66,7 @@ class Place:
         return f"{self.topic}-{self.partition}"
 
 
-class Stage:
+class FaultContext:
     """One for a round. `lost` holds the nodes that must not come back, since their quorum's state is damaged."""
 
     def __init__(self, target: Target) -> None:

@@ -14,7 +14,7 @@ from tests.chaos.faults.sickness import SlowDisk
 from tests.chaos.round import FAILOVER_S, SICK_S, WAITS_S, WARM_UP_S, Course, Round
 from tests.chaos.schedule import Planned
 from tests.chaos.screen import Screen
-from tests.chaos.stage import Disorder, Place, Role, Stage, Victim
+from tests.chaos.stage import Disorder, FaultContext, Place, Role, Victim
 from tests.chaos.targets import TargetError
 from tests.chaos.workloads import Counts, WorkloadError
 from tests.chaos.workloads.record import Marks, Waits
@@ -50,7 +50,7 @@ class FakeTarget:
         return dict.fromkeys(self.nodes, "its last words")
 
 
-class FakeStage(Stage):
+class FakeStage(FaultContext):
     """One partition led by each node."""
 
     behind = False
@@ -93,15 +93,15 @@ class Deed(Fault):
     def draw(cls, rng: random.Random) -> Self:
         return cls(hold_s=0.0)
 
-    def begin(self, stage: Stage) -> Struck:
+    def begin(self, stage: FaultContext) -> Struck:
         self.deed()
         return Struck(self.victims)
 
-    def end(self, stage: Stage) -> None:
+    def end(self, stage: FaultContext) -> None:
         self.undo()
 
 
-class Scene:
+class RoundHarness:
     """A round on a clock that moves as the test wants: every sleep and every look at it."""
 
     def __init__(self, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -131,11 +131,11 @@ class Scene:
 
 
 @pytest.fixture
-def scene(monkeypatch: pytest.MonkeyPatch) -> Scene:
-    return Scene(monkeypatch)
+def scene(monkeypatch: pytest.MonkeyPatch) -> RoundHarness:
+    return RoundHarness(monkeypatch)
 
 
-def test_a_quiet_round_has_nothing_to_complain_of(scene: Scene) -> None:
+def test_a_quiet_round_has_nothing_to_complain_of(scene: RoundHarness) -> None:
     """Faults are made one after the other, the work is finished, the time until all were in sync is told."""
     course = scene.play(Deed(0.5), Deed(0.5))
     assert (course.complaints, course.in_sync_s, course.ended_early) == ([], 0.25, "")
@@ -143,12 +143,12 @@ def test_a_quiet_round_has_nothing_to_complain_of(scene: Scene) -> None:
     assert scene.work.is_finished
 
 
-def test_time_ends_the_faults(scene: Scene) -> None:
+def test_time_ends_the_faults(scene: RoundHarness) -> None:
     """What does not fit into the round is not made."""
     assert len(scene.play(*[Deed(20.0)] * 9).made) == 3
 
 
-def test_a_node_that_ends_by_itself_is_a_failure(scene: Scene) -> None:
+def test_a_node_that_ends_by_itself_is_a_failure(scene: RoundHarness) -> None:
     """Nobody killed it, nothing of it was damaged: its last words are in the complaint, and no other fault is made."""
     course = scene.play(Deed(0.0, deed=lambda: scene.target.running.discard(2)), Deed(0.0))
     assert len(course.complaints) == 1
@@ -158,7 +158,7 @@ def test_a_node_that_ends_by_itself_is_a_failure(scene: Scene) -> None:
     assert scene.work.is_finished
 
 
-def test_a_node_with_damaged_files_may_stop(scene: Scene, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_node_with_damaged_files_may_stop(scene: RoundHarness, monkeypatch: pytest.MonkeyPatch) -> None:
     """It stays down, the round ends early, and all is well if the others are in sync."""
     monkeypatch.setattr(DamagedStore, "begin", lambda self, stage: Struck((2,), "damaged"))
     monkeypatch.setattr(DamagedStore, "end", lambda self, stage: scene.target.running.discard(2))
@@ -171,7 +171,7 @@ def test_a_node_with_damaged_files_may_stop(scene: Scene, monkeypatch: pytest.Mo
 
 
 @pytest.mark.parametrize("error", [Disorder("no"), TargetError("no"), OSError("no"), AssertionError("no")])
-def test_a_fault_that_fails_ends_the_faults_not_the_round(scene: Scene, error: Exception) -> None:
+def test_a_fault_that_fails_ends_the_faults_not_the_round(scene: RoundHarness, error: Exception) -> None:
     """Whatever it left behind is healed: cuts, pauses, nodes that are down; then the work is finished and judged."""
 
     def fail() -> None:
@@ -186,7 +186,7 @@ def test_a_fault_that_fails_ends_the_faults_not_the_round(scene: Scene, error: E
     assert scene.work.is_finished
 
 
-def test_replicas_that_stay_behind_are_a_failure(scene: Scene) -> None:
+def test_replicas_that_stay_behind_are_a_failure(scene: RoundHarness) -> None:
     """At the end all must be in sync."""
     scene.stage.behind = True
     course = scene.play(Deed(0.0), settles=False)
@@ -197,17 +197,17 @@ def test_a_probation_is_named_and_excuses_nothing(scene, monkeypatch):
     scene.stage.behind = True
     monkeypatch.setattr(scene.stage, "on_probation", lambda: {3: "late"})
     with pytest.raises(Disorder, match=r"3 partitions are not in sync .*: node 3 is on probation: late"):
-        Stage.wait_in_sync(scene.stage, -1.0)
+        FaultContext.wait_in_sync(scene.stage, -1.0)
 
 
-def test_work_that_does_not_finish_is_a_failure(scene: Scene) -> None:
+def test_work_that_does_not_finish_is_a_failure(scene: RoundHarness) -> None:
     """An answer that never comes, a reader that does not reach the end."""
     scene.work.failure = WorkloadError("behind the end")
     assert scene.play(Deed(0.0)).complaints == ["behind the end"]
 
 
 @pytest.mark.parametrize(("silent_s", "is_fine"), [(FAILOVER_S - 1.0, True), (FAILOVER_S + 1.0, False)])
-def test_one_victim_must_not_hold_up_the_others(scene: Scene, silent_s: float, is_fine: bool) -> None:
+def test_one_victim_must_not_hold_up_the_others(scene: RoundHarness, silent_s: float, is_fine: bool) -> None:
     """A partition that another node leads acknowledges nothing: for the time of a failover that may be, for longer not."""
     course = scene.play(Deed(silent_s, deed=scene.acknowledge("orders-1", until=3.0)))
     assert (course.complaints == []) is is_fine
@@ -215,7 +215,7 @@ def test_one_victim_must_not_hold_up_the_others(scene: Scene, silent_s: float, i
     assert silence == pytest.approx(silent_s + 1.0, abs=0.2)  # the pause after the fault counts
 
 
-def test_the_coordinator_leads_states_of_transactions(scene: Scene, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_coordinator_leads_states_of_transactions(scene: RoundHarness, monkeypatch: pytest.MonkeyPatch) -> None:
     """The number picks one of its partitions; where there are none yet, it is the leader of most partitions."""
     assert scene.stage.node_of(Victim(Role.COORDINATOR, 5)) == 1
     states = [Place("__transaction_state", number, leader, (1, 2, 3), (1, 2, 3)) for number, leader in enumerate((3, 2, -1))]
@@ -223,7 +223,7 @@ def test_the_coordinator_leads_states_of_transactions(scene: Scene, monkeypatch:
     assert [scene.stage.node_of(Victim(Role.COORDINATOR, number)) for number in (0, 1, 2)] == [3, 2, 3]
 
 
-def test_what_the_victim_led_may_stand_still(scene: Scene) -> None:
+def test_what_the_victim_led_may_stand_still(scene: RoundHarness) -> None:
     """It is told, and is no failure; neither is what several victims hold up."""
     one = scene.play(Deed(20.0, deed=scene.acknowledge("orders-0", until=3.0)))
     several = scene.play(Deed(20.0, deed=scene.acknowledge("orders-1", until=3.0), victims=(1, 3)))
@@ -232,7 +232,7 @@ def test_what_the_victim_led_may_stand_still(scene: Scene) -> None:
     assert several.made[0].others_silence_s is None
 
 
-def test_others_are_not_judged_while_the_last_fault_is_felt(scene: Scene) -> None:
+def test_others_are_not_judged_while_the_last_fault_is_felt(scene: RoundHarness) -> None:
     """Replicas that were behind already may be what everyone waits for."""
     scene.stage.behind = True
     course = scene.play(Deed(20.0, deed=scene.acknowledge("orders-1", until=3.0)), settles=False)
@@ -243,7 +243,7 @@ def test_others_are_not_judged_while_the_last_fault_is_felt(scene: Scene) -> Non
     ("before_s", "later_s", "hold_s", "is_wrong"),
     [(0.02, 0.05, 12, False), (0.02, 0.6, 12, True), (0.02, None, 12, True), (0.3, 0.6, 12, False), (0.02, 0.6, 9, False)],
 )
-def test_producers_must_stop_waiting_for_a_slow_node(scene: Scene, before_s, later_s, hold_s, is_wrong) -> None:
+def test_producers_must_stop_waiting_for_a_slow_node(scene: RoundHarness, before_s, later_s, hold_s, is_wrong) -> None:
     """One slow or silent partition is enough. The first seconds do not count, and a busy machine has a higher bound."""
     begin = WARM_UP_S + WAITS_S
     for tenth in range(200):

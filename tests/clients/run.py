@@ -23,7 +23,7 @@ from tests.clients.driver import Client, NotSupported
 from tests.clients.matrix import Cell, Outcome
 from tests.clients.peers import Peer
 from tests.clients.scenarios import FaultScenario, Scenario, admin, faults, groups, records, shares, transactions
-from tests.clients.stage import Stage, eventually
+from tests.clients.stage import ClientScenario, eventually
 
 SCENARIOS: list[Scenario] = [*records.SCENARIOS, *groups.SCENARIOS, *shares.SCENARIOS, *transactions.SCENARIOS, *admin.SCENARIOS]
 FAULT_SECTION = "faults"
@@ -78,8 +78,8 @@ class Programs:
     def start(self, name: str) -> Client:
         return Client(name, (CLIENTS | ONLY_TAILING)[name](self._peer.access), self._logs / f"{name}.log")
 
-    def stage(self, client: Client) -> Stage:
-        return Stage(client, self._peer, lambda: self.start(client.name))
+    def stage(self, client: Client) -> ClientScenario:
+        return ClientScenario(client, self._peer, lambda: self.start(client.name))
 
 
 def run_scenarios(programs: Programs, clients: Sequence[Client], chosen: Chosen, rounds: int) -> list[Cell]:
@@ -90,7 +90,7 @@ def run_scenarios(programs: Programs, clients: Sequence[Client], chosen: Chosen,
         return [cell for cells in pool.map(run, clients) for cell in cells]
 
 
-def _run(stage: Stage, scenario: Scenario) -> Cell:
+def _run(stage: ClientScenario, scenario: Scenario) -> Cell:
     def perform() -> None:
         try:
             scenario.run(stage)
@@ -171,7 +171,7 @@ def run_faults(
     return cells
 
 
-def _struck(stage: Stage, scenario: FaultScenario) -> Struck:
+def _struck(stage: ClientScenario, scenario: FaultScenario) -> Struck:
     return Struck(stage.client.name, partial(scenario.run, stage, VICTIM), stage.clear)
 
 

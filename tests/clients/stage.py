@@ -29,7 +29,7 @@ def eventually(condition: Callable[[], T], what: str, timeout_s: float = WAIT_S)
         time.sleep(0.05)
 
 
-class Stage:
+class ClientScenario:
     """One scenario of one client. Its members leave with it."""
 
     _numbers = itertools.count(1)

@@ -59,7 +59,7 @@ def _partitions(name: str, count: int) -> Map[int, PartitionState]:
     return Map({index: PartitionState(topic_id(name), index, (1,), (1,), (), 1, 0, 0) for index in range(count)})
 
 
-class Stage:
+class ConsumerGroupHarness:
     """`log` is all that was logged, `trace` what was logged and answered since it was last read."""
 
     def __init__(self, topics: Mapping[str, int] | None = None, config: GroupConfig | None = None) -> None:

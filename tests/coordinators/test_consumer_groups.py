@@ -7,18 +7,18 @@ from quorumlog.coordinators.groups.consumer.records import CurrentAssignment, Pa
 from quorumlog.metadata.configs.group import GroupConfig
 from quorumlog.wire.errors import ClusterError, ErrorCode
 
-from .consumer_stage import Stage, topic_id
+from .consumer_stage import ConsumerGroupHarness, topic_id
 
 
-def check(stage: Stage, expected: str) -> None:
+def check(stage: ConsumerGroupHarness, expected: str) -> None:
     """All that was logged and answered since the last look, and that it is what is known."""
     stage.check_log()
     assert stage.read_trace().splitlines() == [line.strip() for line in expected.strip().splitlines()]
 
 
-def two_members() -> Stage:
+def two_members() -> ConsumerGroupHarness:
     """a has t[0 1], b has t[2 3], in epoch 3."""
-    stage = Stage({"t": 4})
+    stage = ConsumerGroupHarness({"t": 4})
     stage.join("a", "t")
     stage.join("b", "t")
     stage.beat("a", 2, owned={"t": [0, 1]})
@@ -31,7 +31,7 @@ def two_members() -> Stage:
 
 
 def test_a_partition_is_given_when_its_last_owner_has_given_it_up() -> None:
-    stage = Stage({"t": 4})
+    stage = ConsumerGroupHarness({"t": 4})
     stage.join("a", "t")
     stage.join("b", "t")
     stage.beat("a", 2, owned={"t": range(4)})
@@ -72,7 +72,7 @@ def test_a_heartbeat_that_changes_nothing_logs_nothing() -> None:
 
 
 def test_an_answer_tells_the_interval_of_heartbeats() -> None:
-    stage = Stage({"t": 1}, GroupConfig(group_consumer_heartbeat_interval_ms=1_234))
+    stage = ConsumerGroupHarness({"t": 1}, GroupConfig(group_consumer_heartbeat_interval_ms=1_234))
     assert stage.join("a", "t")["heartbeat_interval_ms"] == 1_234
 
 
@@ -93,7 +93,7 @@ def test_a_member_that_is_silent_for_its_session_is_out_and_the_next_heartbeat_g
 
 
 def test_who_does_not_give_up_in_time_is_out_though_it_sends_heartbeats() -> None:
-    stage = Stage({"t": 2})
+    stage = ConsumerGroupHarness({"t": 2})
     stage.join("a", "t", rebalance_timeout_ms=10_000)
     stage.join("b", "t")
     stage.beat("a", 2, owned={"t": [0, 1]})
@@ -105,7 +105,7 @@ def test_who_does_not_give_up_in_time_is_out_though_it_sends_heartbeats() -> Non
 
 
 def test_who_gave_up_in_time_stays() -> None:
-    stage = Stage({"t": 2})
+    stage = ConsumerGroupHarness({"t": 2})
     stage.join("a", "t", rebalance_timeout_ms=10_000)
     stage.join("b", "t")
     stage.beat("a", 2, owned={"t": [0, 1]})
@@ -115,7 +115,7 @@ def test_who_gave_up_in_time_stays() -> None:
 
 
 def test_a_static_member_that_does_not_come_back_within_its_session_is_out() -> None:
-    stage = Stage({"t": 2})
+    stage = ConsumerGroupHarness({"t": 2})
     stage.join("a", "t", instance_id="i")
     stage.beat("a", -2, instance_id="i")
     stage.wait(44)
@@ -125,7 +125,7 @@ def test_a_static_member_that_does_not_come_back_within_its_session_is_out() -> 
 
 
 def test_after_a_fail_over_everybody_has_a_full_session_and_as_long_to_give_up() -> None:
-    stage = Stage({"t": 2})
+    stage = ConsumerGroupHarness({"t": 2})
     stage.join("a", "t", rebalance_timeout_ms=10_000)
     stage.join("b", "t")
     stage.beat("a", 2, owned={"t": [0, 1]})
@@ -168,7 +168,7 @@ def test_a_topic_that_is_deleted_is_taken_away_and_its_successor_is_another_one(
 
 
 def test_a_topic_that_comes_later_is_read_by_those_who_named_it_or_whose_expression_matches_it() -> None:
-    stage = Stage({"t": 1})
+    stage = ConsumerGroupHarness({"t": 1})
     stage.join("a", "later")
     stage.join("b", subscribed_topic_regex="la.*")
     stage.read_trace()
@@ -190,13 +190,13 @@ def test_a_topic_that_comes_later_is_read_by_those_who_named_it_or_whose_express
 
 def test_internal_topics_are_matched_like_others() -> None:
     """As Kafka's coordinator does: it is clients that leave them out."""
-    stage = Stage({"__consumer_offsets": 1, "t": 1})
+    stage = ConsumerGroupHarness({"__consumer_offsets": 1, "t": 1})
     stage.join("a", subscribed_topic_regex=".*")
     assert stage.group().subscribed_topics() == frozenset({"__consumer_offsets", "t"})
 
 
 def test_an_expression_that_nobody_uses_any_more_is_forgotten() -> None:
-    stage = Stage({"t": 1, "u": 1})
+    stage = ConsumerGroupHarness({"t": 1, "u": 1})
     stage.join("a", subscribed_topic_regex="t|u")
     stage.read_trace()
     stage.beat("a", 2, subscribed_topic_regex="", subscribed_topic_names=["t"], owned={"u": [0], "t": [0]})
@@ -255,7 +255,7 @@ def test_offsets_are_committed_by_members_in_their_epoch() -> None:
 
 
 def test_a_tool_commits_offsets_of_a_group_without_members() -> None:
-    stage = Stage({"t": 1})
+    stage = ConsumerGroupHarness({"t": 1})
     stage.join("a", "t")
     stage.beat("a", -1)
     stage.group().check_commit(member_id="", instance_id=None, generation=-1, version=9)
@@ -297,11 +297,11 @@ def test_what_a_member_is_to_give_up_it_has_still_when_it_is_described() -> None
 
 
 def test_a_group_that_there_is_not_is_told_in_the_description() -> None:
-    assert Stage().describe("none")["error_code"] == ErrorCode.group_id_not_found
+    assert ConsumerGroupHarness().describe("none")["error_code"] == ErrorCode.group_id_not_found
 
 
 def test_an_empty_group_is_taken_out_of_the_log_by_its_tombstones() -> None:
-    stage = Stage({"t": 1})
+    stage = ConsumerGroupHarness({"t": 1})
     stage.join("a", subscribed_topic_regex="t")
     stage.beat("a", -1)
     group = stage.group()

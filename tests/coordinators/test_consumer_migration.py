@@ -10,17 +10,17 @@ from quorumlog.metadata.configs.group import GroupConfig
 from quorumlog.wire.cursor import DecodeError
 from quorumlog.wire.errors import ErrorCode
 
-from .consumer_stage import Stage, subscription_bytes, topic_id
+from .consumer_stage import ConsumerGroupHarness, subscription_bytes, topic_id
 
 
-def check(stage: Stage, expected: str) -> None:
+def check(stage: ConsumerGroupHarness, expected: str) -> None:
     stage.check_log()
     assert stage.read_trace().splitlines() == [line.strip() for line in expected.strip().splitlines()]
 
 
-def classic_stage(config: GroupConfig | None = None, topics: tuple[str, ...] = ("t",)) -> Stage:
+def classic_stage(config: GroupConfig | None = None, topics: tuple[str, ...] = ("t",)) -> ConsumerGroupHarness:
     """One classic member, static c of instance c1, has t[0 1] in generation 1."""
-    stage = Stage({"t": 2}, config)
+    stage = ConsumerGroupHarness({"t": 2}, config)
     stage.classic_join("", *topics, group_instance_id="c1")
     stage.wait(3)
     member = next(iter(classic_group(stage).members))
@@ -31,15 +31,15 @@ def classic_stage(config: GroupConfig | None = None, topics: tuple[str, ...] = (
     return stage
 
 
-def classic_group(stage: Stage) -> ClassicGroup:
+def classic_group(stage: ConsumerGroupHarness) -> ClassicGroup:
     group = stage.shard._context.groups["g"]
     assert isinstance(group, ClassicGroup)
     return group
 
 
-def mixed_stage(policy: str = "bidirectional") -> Stage:
+def mixed_stage(policy: str = "bidirectional") -> ConsumerGroupHarness:
     """k speaks KIP-848, c (static) and d the classic protocol; d gave nothing up yet."""
-    stage = Stage({"t": 2}, GroupConfig(group_consumer_migration_policy=policy))
+    stage = ConsumerGroupHarness({"t": 2}, GroupConfig(group_consumer_migration_policy=policy))
     stage.join("k", "t")
     stage.classic_join("d", "t")
     stage.read_trace()
@@ -51,7 +51,7 @@ def mixed_stage(policy: str = "bidirectional") -> Stage:
 
 def test_a_member_with_an_empty_list_of_partitions_can_leave_after_the_last_owner() -> None:
     """A classic assignor may name a topic without partitions for a surplus member."""
-    stage = Stage({"t": 1})
+    stage = ConsumerGroupHarness({"t": 1})
     for number in range(2):
         stage.classic_join("", "t", group_instance_id=f"instance-{number}")
     stage.wait(10)
@@ -114,7 +114,7 @@ def test_a_classic_group_is_upgraded_when_a_member_of_the_new_protocol_joins_and
 
 
 def test_who_waits_for_a_rebalance_of_the_classic_group_is_told_to_join_again() -> None:
-    stage = Stage({"t": 2})
+    stage = ConsumerGroupHarness({"t": 2})
     assert stage.classic_join("", "t", group_instance_id="c1") is None
     stage.read_trace()
     answer = stage.join("k", "t")
@@ -159,7 +159,7 @@ def test_members_whose_assignor_is_a_stranger_are_not_upgraded(assignment: bytes
 
 
 def test_a_group_of_another_kind_is_not_upgraded() -> None:
-    stage = Stage({"t": 2})
+    stage = ConsumerGroupHarness({"t": 2})
     stage.classic_join("", "t", protocol_type="connect", group_instance_id="c1")
     assert stage.join("k", "t")["error_code"] == ErrorCode.group_id_not_found
 
@@ -196,7 +196,7 @@ def test_a_classic_member_of_another_generation_or_protocol_is_refused() -> None
     assert stage.classic_beat("x", 3)["error_code"] == ErrorCode.unknown_member_id
 
 
-def keep_alive(stage: Stage) -> None:
+def keep_alive(stage: ConsumerGroupHarness) -> None:
     """A minute of heartbeats: k does what it is told, and so does m; d only says that it is there."""
     for _ in range(7):
         stage.wait(8.5)
@@ -252,7 +252,7 @@ def test_when_a_classic_member_leaves_the_heartbeat_of_another_one_gives_away_wh
 
 def test_metadata_of_a_protocol_that_does_not_count_may_be_anything() -> None:
     """In a classic group nobody looks at it; the group is upgraded, served and downgraded all the same."""
-    stage = Stage({"t": 2})
+    stage = ConsumerGroupHarness({"t": 2})
     protocols = [{"name": "mine", "metadata": b""}, {"name": "range", "metadata": subscription_bytes(["t"], {})}]
     stage.classic_join("", protocols=protocols, group_instance_id="c1")
     stage.wait(3)
@@ -322,7 +322,7 @@ def test_a_downgrade_that_is_not_allowed_leaves_the_group_as_it_is(policy: str) 
 
 
 def test_the_last_static_member_that_comes_back_as_a_classic_one_disturbs_nobody() -> None:
-    stage = Stage({"t": 2})
+    stage = ConsumerGroupHarness({"t": 2})
     stage.join("k", "t", instance_id="k1")
     stage.read_trace()
     answer = stage.classic_join("", "t", group_instance_id="k1")

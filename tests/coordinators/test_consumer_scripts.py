@@ -13,7 +13,7 @@ import pytest
 
 from quorumlog.metadata.configs.group import GroupConfig
 
-from .consumer_stage import Stage
+from .consumer_stage import ConsumerGroupHarness
 
 SCRIPTS = sorted((Path(__file__).parent / "consumer_scripts").glob("*.txt"))
 FIELDS = {
@@ -41,7 +41,7 @@ def parsed(name: str, text: str) -> Any:
             return text.replace("_", " ")
 
 
-def say(stage: Stage, line: str) -> str:
+def say(stage: ConsumerGroupHarness, line: str) -> str:
     member, epoch, *words = line.split()
     fields = [word.partition("=") for word in words if word != "v0"]
     told = {FIELDS[name]: parsed(name, text) for name, _, text in fields}
@@ -53,7 +53,7 @@ def say(stage: Stage, line: str) -> str:
 def test_a_conversation(path: Path) -> None:
     head, _, body = path.read_text().partition("\n\n")
     topics = [part.partition(":") for part in head.splitlines()[-1].split()[1:]]
-    stage = Stage({name: int(count) for name, _, count in topics}, GroupConfig(group_consumer_max_size=4))
+    stage = ConsumerGroupHarness({name: int(count) for name, _, count in topics}, GroupConfig(group_consumer_max_size=4))
     played = []
     for line in [line for line in body.splitlines() if not line.startswith("    ")]:
         answer = say(stage, line)

@@ -14,7 +14,7 @@ from quorumlog.metadata.configs.group import GroupConfig
 from quorumlog.wire.errors import ErrorCode
 from tests.sorting import slow_except
 
-from .consumer_stage import Stage, assigned, synced, topic_id
+from .consumer_stage import ConsumerGroupHarness, assigned, synced, topic_id
 
 Item = tuple[Any, int]
 STEPS = 60
@@ -40,7 +40,7 @@ class Consumer:
     def holds(self) -> set[Item]:
         return self.has if self.full else self.told | self.has
 
-    def beat(self, stage: Stage, *, hears: bool = True) -> None:
+    def beat(self, stage: ConsumerGroupHarness, *, hears: bool = True) -> None:
         fields: dict[str, Any] = {"instance_id": self.instance_id, "topic_partitions": _listed(self.has)}
         if self.full:
             fields |= {"rebalance_timeout_ms": 30_000, **self.subscription}
@@ -60,7 +60,7 @@ class Consumer:
         """It has finished with what it gave up, and begins with what it got."""
         self.has = self.has & self.told if self.full else set(self.told)
 
-    def leave(self, stage: Stage, epoch: int) -> None:
+    def leave(self, stage: ConsumerGroupHarness, epoch: int) -> None:
         stage.beat(self.name, epoch, instance_id=self.instance_id)
 
 
@@ -72,7 +72,7 @@ class ClassicConsumer(Consumer):
     eager: bool = False
     joins: bool = True  # its next step is JoinGroup
 
-    def beat(self, stage: Stage, *, hears: bool = True) -> None:
+    def beat(self, stage: ConsumerGroupHarness, *, hears: bool = True) -> None:
         if not self.joins:
             answer = stage.classic_beat(self.name, self.epoch)
             self._heed(answer, hears)
@@ -82,7 +82,7 @@ class ClassicConsumer(Consumer):
             self.told, self.has = set(), set()
         self._join(stage, hears)
 
-    def _join(self, stage: Stage, hears: bool) -> None:
+    def _join(self, stage: ConsumerGroupHarness, hears: bool) -> None:
         owned = {_name(item["topic_id"]): item["partitions"] for item in _listed(self.has)}
         answer = stage.classic_join(self.name, *self.subscription["subscribed_topic_names"], owned=owned)
         self.full = not hears
@@ -90,7 +90,7 @@ class ClassicConsumer(Consumer):
             self.epoch, self.joins = answer["generation_id"], False
             self._sync(stage, hears)
 
-    def _sync(self, stage: Stage, hears: bool) -> None:
+    def _sync(self, stage: ConsumerGroupHarness, hears: bool) -> None:
         answer = stage.classic_sync(self.name, self.epoch)
         if answer is None:  # the group is a classic one, and waits for its leader
             return
@@ -105,7 +105,7 @@ class ClassicConsumer(Consumer):
             if answer["error_code"] != ErrorCode.rebalance_in_progress:
                 self.told, self.has = set(), set()
 
-    def leave(self, stage: Stage, epoch: int) -> None:
+    def leave(self, stage: ConsumerGroupHarness, epoch: int) -> None:
         stage.classic_leave({"member_id": self.name})
 
 
@@ -124,7 +124,7 @@ class Walk:
     def __init__(self, seed: int) -> None:
         self.chance = Random(seed)
         self.topics = {"a1": 4, "a2": 3, "b1": 2}
-        self.stage = Stage(self.topics, GroupConfig(group_consumer_migration_policy="upgrade"))
+        self.stage = ConsumerGroupHarness(self.topics, GroupConfig(group_consumer_migration_policy="upgrade"))
         self.alive: list[Consumer] = []
         self.crashed: list[Consumer] = []
         self.made = 0

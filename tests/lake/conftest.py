@@ -3,7 +3,7 @@
 import pytest
 
 from quorumlog.testing import Cluster
-from tests.lake.scene import Scene
+from tests.lake.scene import LakeHarness
 from tests.upgrade.released import RELEASES, install
 
 
@@ -15,17 +15,17 @@ def cluster():
 
 @pytest.fixture(params=["parquet", pytest.param("iceberg", marks=pytest.mark.slow)])
 def scene(request, cluster, tmp_path):
-    return Scene(cluster, tmp_path / "lake", request.param)
+    return LakeHarness(cluster, tmp_path / "lake", request.param)
 
 
 @pytest.fixture
 def parquet(cluster, tmp_path):
-    return Scene(cluster, tmp_path / "lake", "parquet")
+    return LakeHarness(cluster, tmp_path / "lake", "parquet")
 
 
 @pytest.fixture
 def iceberg(cluster, tmp_path):
-    return Scene(cluster, tmp_path / "lake", "iceberg")
+    return LakeHarness(cluster, tmp_path / "lake", "iceberg")
 
 
 @pytest.fixture(scope="session")

@@ -32,7 +32,7 @@ def query(directory: Path, form: str, table: str, sql: str):
         return database.sql(sql).to_arrow_table().to_pylist()
 
 
-class Scene:
+class LakeHarness:
     """One topic, and one directory."""
 
     def __init__(self, cluster, directory, form):

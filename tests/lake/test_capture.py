@@ -18,7 +18,7 @@ from quorumlog.connect.lake.state import read_state
 from quorumlog.connect.lake.store import Store
 from quorumlog.testing import Cluster
 from quorumlog.wire.ids import NO_TOPIC_ID
-from tests.lake.scene import Scene
+from tests.lake.scene import LakeHarness
 
 
 @pytest.fixture
@@ -149,7 +149,7 @@ def test_the_command_names_what_to_install(parquet, monkeypatch):
 
 
 def test_several_topics_in_one_run(parquet):
-    other = Scene(parquet.cluster, parquet.directory, "parquet")
+    other = LakeHarness(parquet.cluster, parquet.directory, "parquet")
     parquet.send(*({"n": number} for number in range(50)))
     other.send(*({"m": number} for number in range(60)))
     assert parquet.capture("--topic", other.topic)["rows"] == 110
@@ -167,7 +167,7 @@ def test_a_log_that_ends_before_the_stored_offset_stops_the_capture(parquet):
 @pytest.mark.slow
 def test_a_capture_outlives_a_leader(tmp_path):
     with Cluster(nodes=3) as cluster, Admin(cluster.bootstrap_servers) as admin:
-        scene = Scene(cluster, tmp_path, "parquet")
+        scene = LakeHarness(cluster, tmp_path, "parquet")
 
         def fail_over():
             cluster.kill(leader := cluster.leader(scene.topic))

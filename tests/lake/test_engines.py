@@ -25,7 +25,7 @@ from quorumlog.connect.lake.state import table_name
 from tests.databases import postgres_server
 from tests.lake import engines, histories
 from tests.lake.engines import Spark, SparkError, in_duckdb
-from tests.lake.scene import Scene
+from tests.lake.scene import LakeHarness
 from tests.lake.test_values import avro, logical
 
 pytestmark = [pytest.mark.nightly, pytest.mark.needs("java"), pytest.mark.timeout(900)]
@@ -46,7 +46,7 @@ def directory(tmp_path_factory):
 
 @pytest.fixture
 def scene(cluster, directory):
-    return Scene(cluster, directory, "iceberg")
+    return LakeHarness(cluster, directory, "iceberg")
 
 
 def until(condition):

@@ -23,7 +23,7 @@ from quorumlog.admin.records.positions import spans
 from quorumlog.admin.records.reading import Reader
 from quorumlog.admin.schemas.registry import Registry
 from tests.lake.meaning import says
-from tests.lake.scene import Scene
+from tests.lake.scene import LakeHarness
 
 SAMPLES = {
     **dict.fromkeys(("boolean", "bool"), (True, False)),
@@ -150,7 +150,10 @@ def stored_rows(scene):
 def check(cluster, directory, language, seed):
     print("seed", seed)
     chance, decoders = random.Random(seed), {}
-    scene, schemas = Scene(cluster, directory / str(seed), "parquet" if seed % 3 == 2 else "iceberg"), language(chance, directory)
+    scene, schemas = (
+        LakeHarness(cluster, directory / str(seed), "parquet" if seed % 3 == 2 else "iceberg"),
+        language(chance, directory),
+    )
     for _ in range(4):
         text, values, decode = schemas.version()
         body = {"schema": text, "schemaType": language.__name__.upper()}

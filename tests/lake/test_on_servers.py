@@ -18,7 +18,7 @@ from quorumlog.connect.lake.store import Store
 from quorumlog.testing import LocalCluster
 from tests.events import order_lines
 from tests.lake.rest_catalogue import served
-from tests.lake.scene import Scene, query
+from tests.lake.scene import LakeHarness, query
 from tests.seaweed import environment, seaweed_server
 
 pytestmark = pytest.mark.slow
@@ -28,7 +28,7 @@ SUMS = """SELECT Country, count(*) AS lines, sum(Quantity) AS pieces, sum(Quanti
 
 
 def test_a_rest_catalogue(cluster, tmp_path):
-    scene = Scene(cluster, tmp_path, "iceberg")
+    scene = LakeHarness(cluster, tmp_path, "iceberg")
     with served(load_catalog("quorumlog", uri=f"sqlite:///{tmp_path}/catalog.db")) as url:
         for values in ([{"n": 1}, b"x"], [{"n": 2, "more": "a"}]):
             scene.send(*values)
@@ -43,7 +43,7 @@ def test_a_server_of_s3(cluster, tmp_path, monkeypatch):
     for name, value in environment().items():
         monkeypatch.setenv(name, value)
     with seaweed_server() as server, closing(Store(url := server.url("lake"))) as store:
-        scene, uri = Scene(cluster, url, "parquet"), f"sqlite:///{tmp_path}/catalog.db"
+        scene, uri = LakeHarness(cluster, url, "parquet"), f"sqlite:///{tmp_path}/catalog.db"
         for number in range(2):
             scene.send({"n": number}, b"x")
             for scene.form, others in (("parquet", ()), ("iceberg", ("--catalog", uri))):
@@ -64,7 +64,7 @@ def test_a_server_of_s3(cluster, tmp_path, monkeypatch):
 def test_the_real_order_lines_have_the_same_sums_after_ten_kills(tmp_path, form, real_events):
     """Two captures run at a time. After each few commits one of them is killed, at any step."""
     with LocalCluster(nodes=1) as cluster:
-        scene = Scene(cluster, tmp_path, form)
+        scene = LakeHarness(cluster, tmp_path, form)
         scene.topic = cluster.create_topic(partitions=3)
         producer, lines = scene.producer(**{"enable.idempotence": True}), list(order_lines(real_events))
         options = ["--commit-size", "2MiB", "--commit-interval", "1s", "--column", "InvoiceDate=timestamp"]

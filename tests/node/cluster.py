@@ -19,7 +19,7 @@ from tests.fakes.disk import SimDisk
 from tests.fakes.store import SimStore
 from tests.fakes.virtual_time import InlineWorker, LoopClock, run
 from tests.node.features.shares.stage import records_in
-from tests.node.handlers.stage import CLUSTER, SMALL_JOURNAL, Quorum, Stage
+from tests.node.handlers.stage import CLUSTER, SMALL_JOURNAL, NodeHarness, Quorum
 from tests.partitions.delays.stage import batch_of
 from tests.sim.peers import SimNetwork
 
@@ -47,7 +47,7 @@ class Clock(LoopClock):
         return super().wall_ms() + self.ahead_ms
 
 
-class Machine(Stage):
+class Machine(NodeHarness):
     """A node whose disk and store outlive its process."""
 
     def __init__(self, node_id, cluster):

@@ -53,7 +53,7 @@ class Owner:
         pass
 
 
-class Stage:
+class RaftCoreHarness:
     """Voter 1 of three, on a clock that the test moves."""
 
     def __init__(self) -> None:
@@ -71,14 +71,14 @@ class Stage:
 
 
 @pytest.fixture
-def stage() -> Iterator[Stage]:
+def stage() -> Iterator[RaftCoreHarness]:
     with entered(SimClock(), random.Random(1)):
-        stage = Stage()
+        stage = RaftCoreHarness()
     with entered(stage.clock, random.Random(1)):
         yield stage
 
 
-def test_a_majority_of_votes_elects(stage: Stage) -> None:
+def test_a_majority_of_votes_elects(stage: RaftCoreHarness) -> None:
     """The owner hears of it before the term's first entry is in the log, and sends that entry at once."""
     stage.core.schedule_election(AT_ONCE)
     stage.core.tick()
@@ -89,7 +89,7 @@ def test_a_majority_of_votes_elects(stage: Stage) -> None:
     assert stage.owner.calls == [("elected", 1), ("replicate", 2)]
 
 
-def test_a_majority_of_acknowledgments_commits(stage: Stage) -> None:
+def test_a_majority_of_acknowledgments_commits(stage: RaftCoreHarness) -> None:
     """Followers are found by their ids."""
     stage.elect()
     stage.core.tick()
@@ -99,7 +99,7 @@ def test_a_majority_of_acknowledgments_commits(stage: Stage) -> None:
     assert (stage.core.match_index, stage.core.next_index[3], stage.core.commit_index) == ({2: 0, 3: 2}, 3, 2)
 
 
-def test_a_leader_that_no_majority_answers_is_deposed(stage: Stage) -> None:
+def test_a_leader_that_no_majority_answers_is_deposed(stage: RaftCoreHarness) -> None:
     stage.elect()
     stage.clock.advance(5.0)
     stage.core.tick()
@@ -107,7 +107,7 @@ def test_a_leader_that_no_majority_answers_is_deposed(stage: Stage) -> None:
     assert stage.owner.calls[-1] == ("deposed", 2)
 
 
-def test_a_voter_has_one_vote_in_a_term(stage: Stage) -> None:
+def test_a_voter_has_one_vote_in_a_term(stage: RaftCoreHarness) -> None:
     """A second candidate gets it in the next term."""
     for candidate, term in ((2, 1), (3, 1), (3, 2)):
         stage.core.on_vote_request(candidate, term, RequestVote(1, 0))
@@ -115,7 +115,7 @@ def test_a_voter_has_one_vote_in_a_term(stage: Stage) -> None:
     assert (stage.journal.term, stage.journal.vote) == (2, 3)
 
 
-def test_a_follower_acknowledges_what_it_appends(stage: Stage) -> None:
+def test_a_follower_acknowledges_what_it_appends(stage: RaftCoreHarness) -> None:
     """What stands behind the previous entry is replaced."""
     first = stage.journal.first
     for term in (1, 2):
@@ -126,7 +126,7 @@ def test_a_follower_acknowledges_what_it_appends(stage: Stage) -> None:
     assert stage.owner.sent == [(2, AppendReply(4, matches)), (2, AppendReply(3, matches))]
 
 
-def test_leadership_goes_to_a_follower_with_the_whole_log(stage: Stage) -> None:
+def test_leadership_goes_to_a_follower_with_the_whole_log(stage: RaftCoreHarness) -> None:
     stage.elect()
     stage.core.connected.add(2)
     assert not stage.core.transfer_leadership()

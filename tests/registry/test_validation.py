@@ -30,7 +30,7 @@ def framed(schema_id: int, data: bytes = DATA) -> bytes:
 
 
 @dataclass
-class Scene:
+class ValidationHarness:
     """A leader with a registry, for the topic `orders`."""
 
     registry: Registry = field(default_factory=Registry)
@@ -58,7 +58,7 @@ class Scene:
 
 def test_values_begin_with_the_id_of_a_schema_of_the_topic() -> None:
     """The others are named. Deletions have no value."""
-    scene = Scene()
+    scene = ValidationHarness()
     mine, other = scene.registry.register("orders-value", ORDER), scene.registry.register("bills-value", record(of("sum")))
     values = [framed(mine), b"{}", framed(99), framed(other), None, framed(mine, b"?"), b""]
     no_id = "The value does not begin with the id of a schema (a byte 0, and the id in 4 bytes)."
@@ -76,7 +76,7 @@ def test_values_begin_with_the_id_of_a_schema_of_the_topic() -> None:
 
 def test_keys_need_a_schema_if_the_topic_has_some_for_keys() -> None:
     """Usually they are plain texts. A setting can demand a schema in any case."""
-    scene = Scene()
+    scene = ValidationHarness()
     schema_id = scene.registry.register("orders-value", ORDER)
     assert scene.takes(PAYLOADS, framed(schema_id), key=b"plain")
     assert not scene.takes(TopicConfig(confluent_key_schema_validation=True), b"any value", key=b"plain")
@@ -90,7 +90,7 @@ def test_keys_need_a_schema_if_the_topic_has_some_for_keys() -> None:
 
 def test_a_header_can_name_the_schema() -> None:
     """By its id, or by its GUID. The value then consists of data only."""
-    scene = Scene()
+    scene = ValidationHarness()
     schema_id = scene.registry.register("orders-value", ORDER)
     (version,) = scene.registry.state.versions("orders-value")
     guid = b"\1" + UUID(version.schema.guid).bytes
@@ -105,7 +105,7 @@ def test_a_header_can_name_the_schema() -> None:
 @pytest.mark.parametrize(("strategy", "subject"), [(RECORD_NAME, "shop.Order"), (TOPIC_RECORD_NAME, "orders-shop.Order")])
 def test_subjects_can_be_named_after_records(strategy: str, subject: str) -> None:
     """Of each kind of schema. A Protobuf schema has several messages."""
-    scene = Scene()
+    scene = ValidationHarness()
     scene.registry.ask("PUT", f"/config/{subject}", {"compatibility": "NONE"})
     avro = scene.registry.register(subject, record(of("id"), namespace="shop"))
     document = scene.registry.register(subject, {"title": "shop.Order"}, schemaType="JSON")
@@ -124,7 +124,7 @@ def test_subjects_can_be_named_after_records(strategy: str, subject: str) -> Non
 )
 def test_a_topic_can_have_its_schemas_in_a_context(context: str, strategy: str, subject: str) -> None:
     """The same id means another schema there."""
-    scene = Scene()
+    scene = ValidationHarness()
     schema_id = scene.registry.register(subject, ORDER)
     plain = replace(PAYLOADS, confluent_value_subject_name_strategy=strategy)
     staging = replace(plain, confluent_schema_validation_context_name=context)
@@ -138,7 +138,7 @@ def test_a_topic_can_have_its_schemas_in_a_context(context: str, strategy: str, 
 
 def test_the_subjects_of_a_topic_can_be_aliases() -> None:
     """Its serializers get their ids through them."""
-    scene = Scene()
+    scene = ValidationHarness()
     value, key = scene.registry.register("old-value", ORDER), scene.registry.register("old-key", "string")
     for part in ("key", "value"):
         scene.registry.ask("PUT", f"/config/orders-{part}", {"alias": f"old-{part}"})
@@ -148,7 +148,7 @@ def test_the_subjects_of_a_topic_can_be_aliases() -> None:
 
 
 def test_protobuf_records_name_their_message() -> None:
-    scene = Scene()
+    scene = ValidationHarness()
     text = 'syntax = "proto3"; message Other { int32 x = 1; } message Order { string id = 1; }'
     answer = scene.registry.ask("POST", "/subjects/orders-value/versions", {"schema": text, "schemaType": "PROTOBUF"})
     assert scene.takes(PAYLOADS, framed(answer["id"], b"\x02\x02\x0a\x01a"))
@@ -158,7 +158,7 @@ def test_protobuf_records_name_their_message() -> None:
 
 
 def test_schemas_with_references_can_be_used_by_another_node() -> None:
-    scene = Scene()
+    scene = ValidationHarness()
     scene.registry.register("customer", record(of("name"), name="Customer"))
     reference = {"name": "Customer", "subject": "customer", "version": 1}
     schema_id = scene.registry.register("orders-value", record(of("by", "Customer")), references=[reference])
@@ -167,7 +167,7 @@ def test_schemas_with_references_can_be_used_by_another_node() -> None:
 
 
 def test_a_deleted_schema_is_refused_and_its_id_can_return() -> None:
-    scene = Scene()
+    scene = ValidationHarness()
     schema_id = scene.registry.register("orders-value", ORDER)
     scene.registry.ask("DELETE", "/subjects/orders-value")
     assert not scene.takes(IDS, framed(schema_id))
@@ -177,7 +177,7 @@ def test_a_deleted_schema_is_refused_and_its_id_can_return() -> None:
 
 def test_known_schemas_cost_no_question_and_no_text() -> None:
     """The answer about a schema that is known has its subjects only."""
-    scene = Scene()
+    scene = ValidationHarness()
     schema_id = str(scene.registry.register("orders-value", ORDER))
 
     def ask(known: str) -> bytes:
@@ -197,7 +197,7 @@ def test_known_schemas_cost_no_question_and_no_text() -> None:
 
 def test_what_was_learned_earlier_is_no_reason_to_refuse() -> None:
     """A schema of another topic is registered for this one, too, and has the same id. And the schemas for keys are deleted."""
-    scene = Scene()
+    scene = ValidationHarness()
     schema_id = scene.registry.register("bills-value", ORDER)
     scene.registry.register("orders-key", "string")
     body = json.dumps({"schemas": {str(schema_id): ""}, "subjects": ["orders-key"]}).encode()
@@ -210,7 +210,7 @@ def test_what_was_learned_earlier_is_no_reason_to_refuse() -> None:
 
 def test_work_is_limited() -> None:
     """A large value is not decoded, a batch ends where the work does, and nothing is parsed on the event loop."""
-    scene = Scene()
+    scene = ValidationHarness()
     schema_id = scene.registry.register("orders-value", "string")
     found = scene.refused(PAYLOADS, Record(value=framed(schema_id, b"\xd0\x0f" + bytes(1_000))))
     assert found == {0: "The value has 1007 bytes; at most 1000 can be checked (max.message.bytes)."}

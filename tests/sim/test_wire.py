@@ -54,7 +54,7 @@ class Recorder(asyncio.Protocol):
         self.lanes[LANE.get().process.name] = None
 
 
-class Scene:
+class WireHarness:
     """A wire, a node's process that listens, and what it accepted."""
 
     def __init__(self, loop: SimLoop, seed: int, split_probability: float) -> None:
@@ -82,7 +82,7 @@ class Scene:
         return self.accepted[-1]
 
 
-def run(main: Callable[[Scene], Awaitable[None]], *, seed: int = 1, split_probability: float = 0.2) -> float:
+def run(main: Callable[[WireHarness], Awaitable[None]], *, seed: int = 1, split_probability: float = 0.2) -> float:
     """The test's clients run in a process of their own. Returns the time of the simulation at the end."""
     ends_at = 0.0
 
@@ -90,7 +90,7 @@ def run(main: Callable[[Scene], Awaitable[None]], *, seed: int = 1, split_probab
         nonlocal ends_at
         loop = asyncio.get_running_loop()
         assert isinstance(loop, SimLoop)
-        scene = Scene(loop, seed, split_probability)
+        scene = WireHarness(loop, seed, split_probability)
         await loop.create_task(main(scene), context=scene.client.main.context.copy())  # type: ignore[arg-type]
         scene.wire.close()
         assert scene.wire.open_connections == 0
@@ -105,7 +105,7 @@ def run(main: Callable[[Scene], Awaitable[None]], *, seed: int = 1, split_probab
 def test_bytes_arrive_in_order_however_they_are_cut_up(seed: int) -> None:
     """Both ways, and everything happens on the lane of the one whom it happens to."""
 
-    async def main(scene: Scene) -> None:
+    async def main(scene: WireHarness) -> None:
         await scene.listen()
         stream, server = await scene.connect()
         sent = [bytes([number]) * (number % 7 + 1) for number in range(100)]
@@ -127,7 +127,7 @@ def test_bytes_arrive_in_order_however_they_are_cut_up(seed: int) -> None:
 def test_a_seed_repeats_itself() -> None:
     """The same seed takes the same time, another one another."""
 
-    async def main(scene: Scene) -> None:
+    async def main(scene: WireHarness) -> None:
         await scene.listen()
         stream, server = await scene.connect()
         server.echoes = True
@@ -143,7 +143,7 @@ def test_a_seed_repeats_itself() -> None:
 def test_a_delay_is_as_it_was_set() -> None:
     """For all, for a node, for one client's link."""
 
-    async def main(scene: Scene) -> None:
+    async def main(scene: WireHarness) -> None:
         await scene.listen()
         stream, server = await scene.connect()
         server.echoes = True
@@ -168,7 +168,7 @@ def test_a_delay_is_as_it_was_set() -> None:
 def test_a_connection_is_refused_where_nobody_listens() -> None:
     """Before the node listens, and after it has stopped listening; connections that it has go on."""
 
-    async def main(scene: Scene) -> None:
+    async def main(scene: WireHarness) -> None:
         with pytest.raises(ConnectionRefusedError):
             await scene.wire.connect("c", NODE, TIMEOUT_S)
         listening = await scene.listen()
@@ -194,7 +194,7 @@ def test_a_connection_is_refused_where_nobody_listens() -> None:
 def test_a_cut_node_is_silent_until_it_is_healed() -> None:
     """What was on the way waits as well, and nobody is refused; then everything arrives, in order."""
 
-    async def main(scene: Scene) -> None:
+    async def main(scene: WireHarness) -> None:
         await scene.listen()
         stream, server = await scene.connect()
         stream.write(b"1")
@@ -225,7 +225,7 @@ def test_a_cut_node_is_silent_until_it_is_healed() -> None:
 def test_one_direction_can_be_cut_alone(direction: Direction) -> None:
     """The other still carries; healing another node changes nothing."""
 
-    async def main(scene: Scene) -> None:
+    async def main(scene: WireHarness) -> None:
         await scene.listen()
         stream, server = await scene.connect()
         scene.wire.cut(NODE, direction)
@@ -249,7 +249,7 @@ def test_one_direction_can_be_cut_alone(direction: Direction) -> None:
 def test_a_killed_node_resets_its_connections_and_hears_nothing(seed: int) -> None:
     """Its last words may arrive. A new process of the node can listen at once."""
 
-    async def main(scene: Scene) -> None:
+    async def main(scene: WireHarness) -> None:
         await scene.listen()
         stream, server = await scene.connect()
         server.transport.write(b"last words")
@@ -277,7 +277,7 @@ def test_last_words_of_a_killed_node_arrive_or_do_not() -> None:
     """Both happen."""
     heard: list[bool] = []
 
-    async def main(scene: Scene) -> None:
+    async def main(scene: WireHarness) -> None:
         await scene.listen()
         stream, server = await scene.connect()
         server.transport.write(b"last words")
@@ -296,7 +296,7 @@ def test_last_words_of_a_killed_node_arrive_or_do_not() -> None:
 def test_a_kill_behind_a_cut_is_heard_of_after_the_healing() -> None:
     """As with a machine that lost its power: silence, until its successor resets what it does not know."""
 
-    async def main(scene: Scene) -> None:
+    async def main(scene: WireHarness) -> None:
         await scene.listen()
         stream, _ = await scene.connect()
         scene.wire.cut(NODE)
@@ -314,7 +314,7 @@ def test_a_kill_behind_a_cut_is_heard_of_after_the_healing() -> None:
 def test_a_reset_breaks_the_connections_of_a_node_that_lives() -> None:
     """Both sides lose them, a cut or not."""
 
-    async def main(scene: Scene) -> None:
+    async def main(scene: WireHarness) -> None:
         await scene.listen()
         stream, server = await scene.connect()
         scene.wire.cut(NODE)
@@ -334,7 +334,7 @@ def test_a_reset_breaks_the_connections_of_a_node_that_lives() -> None:
 def test_a_paused_node_is_connected_to_and_hears_of_it_later() -> None:
     """Its kernel accepts. What was sent meanwhile is there when it goes on."""
 
-    async def main(scene: Scene) -> None:
+    async def main(scene: WireHarness) -> None:
         await scene.listen()
         scene.process.is_paused = True
         stream = await scene.wire.connect("c", NODE, TIMEOUT_S)
@@ -353,7 +353,7 @@ def test_a_client_that_does_not_read_pauses_the_writer_at_the_marks() -> None:
     """Past the window bytes are unsent: over the high mark the protocol is paused, at the low one it goes on."""
     high, chunk = 100_000, b"z" * 10_000
 
-    async def main(scene: Scene) -> None:
+    async def main(scene: WireHarness) -> None:
         await scene.listen()
         stream, server = await scene.connect()
         transport = server.transport
@@ -390,7 +390,7 @@ def test_a_client_that_does_not_read_pauses_the_writer_at_the_marks() -> None:
 def test_who_waits_for_more_than_a_window_gets_it() -> None:
     """A reader who waits takes what comes, so that a large answer does not stick."""
 
-    async def main(scene: Scene) -> None:
+    async def main(scene: WireHarness) -> None:
         await scene.listen()
         stream, server = await scene.connect()
         server.transport.write(b"w" * (3 * WINDOW_BYTES))
@@ -403,7 +403,7 @@ def test_who_waits_for_more_than_a_window_gets_it() -> None:
 def test_a_server_that_does_not_read_holds_the_client_up() -> None:
     """Nothing is handed over while reading is paused, then everything."""
 
-    async def main(scene: Scene) -> None:
+    async def main(scene: WireHarness) -> None:
         await scene.listen()
         stream, server = await scene.connect()
         server.transport.pause_reading()
@@ -421,7 +421,7 @@ def test_a_server_that_does_not_read_holds_the_client_up() -> None:
 def test_aborting_loses_what_was_not_sent_and_resets_the_client() -> None:
     """The protocol hears of it as of an end without an error; what the client sends afterwards goes nowhere."""
 
-    async def main(scene: Scene) -> None:
+    async def main(scene: WireHarness) -> None:
         await scene.listen()
         stream, server = await scene.connect()
         server.transport.write(b"z")
@@ -440,7 +440,7 @@ def test_aborting_loses_what_was_not_sent_and_resets_the_client() -> None:
 def test_a_client_that_leaves_something_unread_resets_the_server() -> None:
     """As Linux does. One that has read all just ends."""
 
-    async def main(scene: Scene) -> None:
+    async def main(scene: WireHarness) -> None:
         await scene.listen()
         stream, server = await scene.connect()
         server.transport.write(b"unread")
@@ -458,7 +458,7 @@ def test_a_client_that_leaves_something_unread_resets_the_server() -> None:
 def test_what_a_client_wrote_before_it_left_still_arrives() -> None:
     """Even after its user has given up: a request may be carried out that nobody waits for."""
 
-    async def main(scene: Scene) -> None:
+    async def main(scene: WireHarness) -> None:
         await scene.listen()
         stream, server = await scene.connect()
         scene.wire.cut(NODE)
@@ -476,7 +476,7 @@ def test_what_a_client_wrote_before_it_left_still_arrives() -> None:
 def test_a_protocol_that_fails_loses_its_connection() -> None:
     """The error goes to the loop, the client is reset."""
 
-    async def main(scene: Scene) -> None:
+    async def main(scene: WireHarness) -> None:
         await scene.listen()
         stream, server = await scene.connect()
         reported: list[str] = []

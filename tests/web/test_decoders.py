@@ -9,7 +9,7 @@ from playwright.sync_api import expect
 from quorumlog.admin import Admin
 from quorumlog.web.console.api.records.fields import fields_of
 from quorumlog.web.console.api.records.internal import internal_json
-from tests.admin.situations.stage import Stage
+from tests.admin.situations.stage import SituationBuilder
 from tests.cli.queueing import send
 from tests.web.shop import HUGE
 
@@ -52,7 +52,7 @@ def test_internal_topics_are_decoded(api, cluster):
         }
 
     with Admin(cluster.bootstrap_servers) as admin:
-        stage = Stage(cluster, admin)
+        stage = SituationBuilder(cluster, admin)
         stage.topic()
         stage.join()
         stage.commit(HUGE)

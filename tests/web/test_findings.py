@@ -6,7 +6,7 @@ import pytest
 from playwright.sync_api import expect
 
 from quorumlog.admin import Admin
-from tests.admin.situations.stage import Stage
+from tests.admin.situations.stage import SituationBuilder
 from tests.web.shop import let_ann_describe
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(300)]
@@ -15,7 +15,7 @@ ASSIGNOR = {"setting": "share.assignor", "value": "all"}
 
 def test_a_guess_is_marked_and_its_action_is_absent_in_read_only_mode(browse, serve, cluster):
     with Admin(cluster.bootstrap_servers) as admin:
-        stage = Stage(cluster, admin)
+        stage = SituationBuilder(cluster, admin)
         stage.topic()
         stage.commit(5_000)
     for is_read_only in (False, True):

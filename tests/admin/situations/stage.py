@@ -15,7 +15,7 @@ from quorumlog.admin.topics import LATEST
 from quorumlog.wire.codes import ApiKey
 
 
-class Stage(ExitStack):
+class SituationBuilder(ExitStack):
     """The topic and the group have the same name."""
 
     def __init__(self, cluster, admin, name=None):

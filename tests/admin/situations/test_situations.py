@@ -13,7 +13,7 @@ from quorumlog.admin.diagnosis.groups import describe_group, summaries
 from quorumlog.admin.retry import poll
 from quorumlog.admin.subscriptions.member import Acknowledgment
 from quorumlog.testing import Cluster
-from tests.admin.situations.stage import Stage
+from tests.admin.situations.stage import SituationBuilder
 from tests.cli.test_share_groups import run
 
 pytestmark = pytest.mark.slow
@@ -29,7 +29,7 @@ def cluster():
 @pytest.fixture
 def stage(cluster, monkeypatch):
     monkeypatch.setattr(groups_explained, "WATCH_S", 0)
-    with Admin(cluster.bootstrap_servers) as admin, Stage(cluster, admin) as made:
+    with Admin(cluster.bootstrap_servers) as admin, SituationBuilder(cluster, admin) as made:
         yield made
 
 
@@ -193,7 +193,7 @@ def test_delayed_records_that_wait(stage):
 
 
 def test_a_topic_that_a_deployment_has_dropped_from_the_subscription(stage):
-    other = Stage(stage.cluster, stage.admin)
+    other = SituationBuilder(stage.cluster, stage.admin)
     backlog(other, has_member=False)
     stage.topic()
     stage.admin.groups.commit(stage.name, {other.place(): 3})
@@ -314,7 +314,7 @@ def test_an_idle_queue_with_jobs_for_later(stage):
 
 @pytest.mark.parametrize(("timeout_s", "expected"), [(200, "old_lock?"), (900, "healthy: old_lock")])
 def test_a_job_that_hangs_and_one_that_is_expected_to_take_long(timeout_s, expected):
-    with Cluster(nodes=1) as cluster, Admin(cluster.bootstrap_servers) as admin, Stage(cluster, admin) as stage:
+    with Cluster(nodes=1) as cluster, Admin(cluster.bootstrap_servers) as admin, SituationBuilder(cluster, admin) as stage:
         stage.queue(job_timeout_ms=timeout_s * 1000)
         stage.write(1)
         stage.take_job(worker := stage.worker())
@@ -343,7 +343,7 @@ def test_jobs_that_retention_has_deleted(stage):
 
 
 def test_a_node_that_is_down_and_one_that_has_restarted():
-    with Cluster(nodes=3) as cluster, Admin(cluster.bootstrap_servers) as admin, Stage(cluster, admin) as stage:
+    with Cluster(nodes=3) as cluster, Admin(cluster.bootstrap_servers) as admin, SituationBuilder(cluster, admin) as stage:
         stage.topic(2)
         stage.commit(0)
         node = min({1, 2, 3} - {cluster.controller(), cluster.coordinator(stage.name)})

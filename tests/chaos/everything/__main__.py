@@ -16,7 +16,7 @@ from tests.chaos import local_target, tiered_target
 from tests.chaos.__main__ import KEPT, chosen_faults, planned, stopped_and_compared
 from tests.chaos.round import FAILURES, Round
 from tests.chaos.screen import Screen
-from tests.chaos.stage import Stage
+from tests.chaos.stage import FaultContext
 from tests.chaos.targets import Target
 
 from .drills import DRILLS, Drill
@@ -62,7 +62,7 @@ def run(*, seed: int, seconds: float, faults: Sequence[str], way: str) -> list[s
 
 def play(target: Target, work: Work, drill: Drill, *, seed: int, seconds: float, faults: Sequence[str]) -> list[str]:
     with Screen(seconds) as screen:
-        stage, plan = Stage(target), planned(target, seed=seed, seconds=seconds, faults=faults, screen=screen)
+        stage, plan = FaultContext(target), planned(target, seed=seed, seconds=seconds, faults=faults, screen=screen)
         target.start()
         work.begin(target.bootstrap, seed=seed, seconds=seconds)
         drill.prepare()

@@ -21,7 +21,7 @@ from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaExcepti
 from quorumlog.partitions.journal.blocks import BLOCK_BYTES
 from quorumlog.wire.batches import BatchError, iterate_headers
 from tests.chaos.faults.fault import Fault, Struck
-from tests.chaos.stage import Disorder, Place, Stage
+from tests.chaos.stage import Disorder, FaultContext, Place
 from tests.chaos.targets import Ability
 from tests.cluster.segments import segment_files
 
@@ -57,7 +57,7 @@ class Damage(Fault):
             place=rng.random(),
         )
 
-    def _stop_victim(self, stage: Stage) -> int:
+    def _stop_victim(self, stage: FaultContext) -> int:
         node = stage.living[self.node_number % len(stage.living)]
         if self.clean:
             stage.target.stop_node(node)
@@ -65,7 +65,7 @@ class Damage(Fault):
             stage.target.kill(node)
         return node
 
-    def _directory(self, stage: Stage) -> Path:
+    def _directory(self, stage: FaultContext) -> Path:
         return stage.target.data_dirs()[self._node]
 
 
@@ -75,7 +75,7 @@ class DamagedSegment(Damage):
 
     name: ClassVar[str] = "damage-segment"
 
-    def begin(self, stage: Stage) -> Struck:
+    def begin(self, stage: FaultContext) -> Struck:
         places = [place for place in stage.places() if not place.topic.startswith("_")]
         self._node = self._stop_victim(stage)
         preferred = [place for place in places if place.replicas[0] == self._node]
@@ -90,7 +90,7 @@ class DamagedSegment(Damage):
         deed = "cut" if self.cut else "a bit flipped"
         return Struck((self._node,), f"{self._place.key}/{path.name} {deed} at {position} of {size}")
 
-    def end(self, stage: Stage) -> None:
+    def end(self, stage: FaultContext) -> None:
         stage.target.start_node(self._node)
         place = self._place
         if place is None:
@@ -101,11 +101,11 @@ class DamagedSegment(Damage):
         read_through(stage.target.bootstrap, place)
         stage.wait_in_sync(MENDED_TIMEOUT_S)
 
-    def _segment(self, stage: Stage, place: Place) -> Path | None:
+    def _segment(self, stage: FaultContext, place: Place) -> Path | None:
         files = segment_files(self._directory(stage), place.topic, place.partition)
         return pick([path for path in files if path.stat().st_size], self.place * 31 % 1)
 
-    def _has_led(self, stage: Stage, place: Place) -> bool:
+    def _has_led(self, stage: FaultContext, place: Place) -> bool:
         """It leads now, or it found its damage and gave the lead up before we could see it."""
         try:
             stage.wait_for("lead", lambda: self._leads(stage, place) or self._has_complained(stage, place), LEAD_TIMEOUT_S)
@@ -113,10 +113,10 @@ class DamagedSegment(Damage):
             return False
         return True
 
-    def _leads(self, stage: Stage, place: Place) -> bool:
+    def _leads(self, stage: FaultContext, place: Place) -> bool:
         return any(now.key == place.key and now.leader == self._node for now in stage.places())
 
-    def _has_complained(self, stage: Stage, place: Place) -> bool:
+    def _has_complained(self, stage: FaultContext, place: Place) -> bool:
         return f"{place.key} is damaged" in stage.target.log_tails()[self._node]
 
 
@@ -128,7 +128,7 @@ class DamagedFile(Damage):
     (docs/operations/lost-quorum.md forbids it). The one bit is mended where it is.
     """
 
-    def begin(self, stage: Stage) -> Struck:
+    def begin(self, stage: FaultContext) -> Struck:
         self._node = self._stop_victim(stage)
         path = pick(self._files(stage), self.place)
         if path is None:
@@ -154,27 +154,27 @@ class DamagedFile(Damage):
         outcome = "it died of it, and the bit was flipped back" if died else "start refused" if refused else "started"
         return Struck((self._node,), f"{path.name} {deed} at {position}: {outcome}")
 
-    def end(self, stage: Stage) -> None:
+    def end(self, stage: FaultContext) -> None:
         if not stage.target.is_running(self._node):
             stage.target.start_node(self._node, wait=False)
 
     _must_refuse: ClassVar[bool] = False
 
-    def _files(self, stage: Stage) -> Sequence[Path]:
+    def _files(self, stage: FaultContext) -> Sequence[Path]:
         raise NotImplementedError
 
-    def _keep(self, stage: Stage) -> None:
+    def _keep(self, stage: FaultContext) -> None:
         for part in PARTS:
             if (self._directory(stage) / part).exists():
                 shutil.copytree(self._directory(stage) / part, self._kept(stage) / part)
 
-    def _lay_back(self, stage: Stage) -> None:
+    def _lay_back(self, stage: FaultContext) -> None:
         for part in self._kept(stage).iterdir():
             shutil.rmtree(self._directory(stage) / part.name)
             shutil.copytree(part, self._directory(stage) / part.name)
         os.sync()  # a later power cut must take nothing that the node had made durable
 
-    def _kept(self, stage: Stage) -> Path:
+    def _kept(self, stage: FaultContext) -> Path:
         return self._directory(stage) / "lost+found" / "kept"
 
 
@@ -184,7 +184,7 @@ class DamagedStore(DamagedFile):
 
     name: ClassVar[str] = "damage-store"
 
-    def _files(self, stage: Stage) -> Sequence[Path]:
+    def _files(self, stage: FaultContext) -> Sequence[Path]:
         store = self._directory(stage) / "store"
         kinds = ("*.sst", "*.log", "MANIFEST-*", "CURRENT")
         return sorted(path for kind in kinds for path in store.glob(kind) if path.stat().st_size)
@@ -197,7 +197,7 @@ class DamagedSnapshot(DamagedFile):
     name: ClassVar[str] = "damage-raft"
     _must_refuse: ClassVar[bool] = True
 
-    def _files(self, stage: Stage) -> Sequence[Path]:
+    def _files(self, stage: FaultContext) -> Sequence[Path]:
         return [path for path in (self._directory(stage) / "raft").glob("snapshot") if path.stat().st_size]
 
 

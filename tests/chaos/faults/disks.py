@@ -8,7 +8,7 @@ from quorumlog.node.storage.journaled import find_incomplete
 from quorumlog.partitions.journal.file import DAMAGED, JOURNAL
 from tests.chaos.faults.damage import damage_journal
 from tests.chaos.faults.fault import Fault, Struck
-from tests.chaos.stage import Disorder, Stage, Victim
+from tests.chaos.stage import Disorder, FaultContext, Victim
 from tests.chaos.targets import Ability, Disks, TargetError
 
 IN_SYNC_TIMEOUT_S = 30.0  # of a node that fetches everything
@@ -27,12 +27,12 @@ class DiskFull(Fault):
     def draw(cls, rng: random.Random) -> Self:
         return cls(hold_s=rng.uniform(1.0, 6.0), victim=Victim.draw(rng))
 
-    def begin(self, stage: Stage) -> Struck:
+    def begin(self, stage: FaultContext) -> Struck:
         self._node = stage.node_of(self.victim)
         disks_of(stage).fill(self._node)
         return Struck((self._node,), str(self.victim))
 
-    def end(self, stage: Stage) -> None:
+    def end(self, stage: FaultContext) -> None:
         disks_of(stage).free(self._node)
         if stage.has_exited(self._node, EXIT_S):  # a write may have failed just before
             stage.target.start_node(self._node, wait=False)
@@ -50,7 +50,7 @@ class ReplaceDiskOfVoter(Fault):
     def draw(cls, rng: random.Random) -> Self:
         return cls(hold_s=rng.choice([0.0, rng.uniform(0.0, 3.0)]), victim=Victim.draw(rng))
 
-    def begin(self, stage: Stage) -> Struck:
+    def begin(self, stage: FaultContext) -> Struck:
         # A disk that is lost while another node is not in sync may be the last one with some record.
         stage.wait_in_sync(IN_SYNC_TIMEOUT_S)
         self._node = stage.node_of(self.victim)
@@ -58,7 +58,7 @@ class ReplaceDiskOfVoter(Fault):
         stage.target.replace_disk(self._node)
         return Struck((self._node,), str(self.victim))
 
-    def end(self, stage: Stage) -> None:
+    def end(self, stage: FaultContext) -> None:
         stage.target.start_node(self._node)
         stage.wait_in_sync(IN_SYNC_TIMEOUT_S)
 
@@ -79,7 +79,7 @@ class PowerLoss(Fault):
         count = rng.choice([1, 1, 2, 3])
         return cls(hold_s=rng.uniform(0.0, 2.0), victim=Victim.draw(rng), count=count, stand_still=rng.random() < 0.7)
 
-    def begin(self, stage: Stage) -> Struck:
+    def begin(self, stage: FaultContext) -> Struck:
         first = stage.node_of(self.victim)
         self._nodes = tuple(sorted((first, *stage.others(first))[: self.count]))
         if self.stand_still:
@@ -92,11 +92,11 @@ class PowerLoss(Fault):
         disks_of(stage).mount_again(*self._nodes)
         return Struck(self._nodes, f"{self.victim}{' and others' if self.count > 1 else ''}; {_replays(stage, self._nodes)}")
 
-    def end(self, stage: Stage) -> None:
+    def end(self, stage: FaultContext) -> None:
         for node in self._nodes:
             stage.target.start_node(node, wait=False)
 
-    def _expect_exits(self, stage: Stage) -> None:
+    def _expect_exits(self, stage: FaultContext) -> None:
         # The first to fail stops the writes of the others, who may then have nothing to fail at: one is enough.
         stage.wait_for(
             f"one of nodes {self._nodes} stops when its disk fails",
@@ -118,7 +118,7 @@ class DamagedJournal(Fault):
     def draw(cls, rng: random.Random) -> Self:
         return cls(hold_s=rng.uniform(0.0, 1.0), victim=Victim.draw(rng), place=rng.random())
 
-    def begin(self, stage: Stage) -> Struck:
+    def begin(self, stage: FaultContext) -> Struck:
         stage.wait_in_sync(IN_SYNC_TIMEOUT_S)
         self._node = stage.node_of(self.victim)
         stage.target.pause(self._node)
@@ -130,19 +130,19 @@ class DamagedJournal(Fault):
         self._is_damaged = (directory / JOURNAL).exists() and damage_journal(directory / JOURNAL, self.place)
         return Struck((self._node,), f"{self.victim}; {replays if self._is_damaged else 'no entry: nothing damaged'}")
 
-    def end(self, stage: Stage) -> None:
+    def end(self, stage: FaultContext) -> None:
         stage.target.start_node(self._node)
         if self._is_damaged and not (stage.target.data_dirs()[self._node] / DAMAGED).exists():
             raise Disorder(f"node {self._node} has not noticed the damage of its journal")
         stage.wait_in_sync(IN_SYNC_TIMEOUT_S)
 
 
-def _replays(stage: Stage, nodes: tuple[int, ...]) -> str:
+def _replays(stage: FaultContext, nodes: tuple[int, ...]) -> str:
     logs = [str(log) for node in nodes for log in stage.target.data_dirs()[node].glob("logs/*")]
     return f"{len(find_incomplete(logs))} of {len(logs)} logs need the journal"
 
 
-def disks_of(stage: Stage) -> Disks:
+def disks_of(stage: FaultContext) -> Disks:
     if stage.target.disks is None:
         raise TargetError(f"the target {stage.target.name} has no disks of its own")
     return stage.target.disks

@@ -5,7 +5,7 @@ from abc import ABC, abstractmethod
 from dataclasses import dataclass, fields
 from typing import ClassVar, Self
 
-from tests.chaos.stage import Stage
+from tests.chaos.stage import FaultContext
 from tests.chaos.targets import Ability
 
 
@@ -39,10 +39,10 @@ class Fault(ABC):
         """Draw all parameters."""
 
     @abstractmethod
-    def begin(self, stage: Stage) -> Struck: ...
+    def begin(self, stage: FaultContext) -> Struck: ...
 
     @abstractmethod
-    def end(self, stage: Stage) -> None: ...
+    def end(self, stage: FaultContext) -> None: ...
 
     def __str__(self) -> str:
         shown = [f"{field.name.replace('_', ' ')} {_shown(getattr(self, field.name))}" for field in fields(self)]

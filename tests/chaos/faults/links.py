@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from typing import ClassVar, Self
 
 from tests.chaos.faults.fault import Fault, Struck
-from tests.chaos.stage import Stage, Victim
+from tests.chaos.stage import FaultContext, Victim
 from tests.chaos.targets import Ability, Links, TargetError
 
 
@@ -21,10 +21,10 @@ class Cut(Fault):
     def draw(cls, rng: random.Random) -> Self:
         return cls(hold_s=rng.choice([rng.uniform(0.5, 3.0), rng.uniform(3.0, 14.0)]), victim=Victim.draw(rng))
 
-    def end(self, stage: Stage) -> None:
+    def end(self, stage: FaultContext) -> None:
         links_of(stage).heal()
 
-    def _peer(self, stage: Stage, node: int) -> int:
+    def _peer(self, stage: FaultContext, node: int) -> int:
         others = stage.others(node)
         return others[self.victim.number % len(others)]
 
@@ -35,7 +35,7 @@ class CutOneWay(Cut):
 
     name: ClassVar[str] = "cut-one-way"
 
-    def begin(self, stage: Stage) -> Struck:
+    def begin(self, stage: FaultContext) -> Struck:
         node = stage.node_of(self.victim)
         peer = self._peer(stage, node)
         cut(stage, [(node, peer)])
@@ -48,7 +48,7 @@ class CutBothWays(Cut):
 
     name: ClassVar[str] = "cut-both-ways"
 
-    def begin(self, stage: Stage) -> Struck:
+    def begin(self, stage: FaultContext) -> Struck:
         node = stage.node_of(self.victim)
         peer = self._peer(stage, node)
         cut(stage, [(node, peer), (peer, node)])
@@ -61,7 +61,7 @@ class Bridge(Cut):
 
     name: ClassVar[str] = "bridge"
 
-    def begin(self, stage: Stage) -> Struck:
+    def begin(self, stage: FaultContext) -> Struck:
         controller = stage.target.active_controller()
         far = self._peer(stage, controller)
         middle = next(node for node in stage.others(controller) if node != far)
@@ -75,7 +75,7 @@ class Mute(Cut):
 
     name: ClassVar[str] = "mute"
 
-    def begin(self, stage: Stage) -> Struck:
+    def begin(self, stage: FaultContext) -> Struck:
         node = stage.node_of(self.victim)
         cut(stage, [(node, other) for other in stage.others(node)])
         return Struck((node,), str(self.victim))
@@ -87,7 +87,7 @@ class Deaf(Cut):
 
     name: ClassVar[str] = "deaf"
 
-    def begin(self, stage: Stage) -> Struck:
+    def begin(self, stage: FaultContext) -> Struck:
         node = stage.node_of(self.victim)
         cut(stage, [(other, node) for other in stage.others(node)])
         return Struck((node,), str(self.victim))
@@ -99,7 +99,7 @@ class LeaderAlone(Cut):
 
     name: ClassVar[str] = "leader-alone"
 
-    def begin(self, stage: Stage) -> Struck:
+    def begin(self, stage: FaultContext) -> Struck:
         node = stage.leader()
         cut(stage, [link for other in stage.others(node) for link in ((node, other), (other, node))])
         return Struck((node,), "clients still reach it")
@@ -117,21 +117,21 @@ class Isolate(Fault):
     def draw(cls, rng: random.Random) -> Self:
         return cls(hold_s=rng.choice([rng.uniform(0.5, 3.0), rng.uniform(3.0, 14.0)]), victim=Victim.draw(rng))
 
-    def begin(self, stage: Stage) -> Struck:
+    def begin(self, stage: FaultContext) -> Struck:
         self._node = stage.node_of(self.victim)
         stage.target.isolate(self._node)
         return Struck((self._node,), str(self.victim))
 
-    def end(self, stage: Stage) -> None:
+    def end(self, stage: FaultContext) -> None:
         stage.target.rejoin(self._node)
 
 
-def links_of(stage: Stage) -> Links:
+def links_of(stage: FaultContext) -> Links:
     if stage.target.links is None:
         raise TargetError(f"the target {stage.target.name} has no links to cut")
     return stage.target.links
 
 
-def cut(stage: Stage, links: Iterable[tuple[int, int]]) -> None:
+def cut(stage: FaultContext, links: Iterable[tuple[int, int]]) -> None:
     for sender, receiver in links:
         links_of(stage).cut(sender, receiver)

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import ClassVar, Self
 
 from tests.chaos.faults.fault import Fault, Struck
-from tests.chaos.stage import Disorder, Stage, Victim
+from tests.chaos.stage import Disorder, FaultContext, Victim
 
 COMMAND_TIMEOUT_S = 60
 IN_SYNC_TIMEOUT_S = 30.0
@@ -25,7 +25,7 @@ class Drain(Fault):
     def draw(cls, rng: random.Random) -> Self:
         return cls(hold_s=rng.uniform(0.0, 1.0), victim=Victim.draw(rng), times=rng.randint(1, 3))
 
-    def begin(self, stage: Stage) -> Struck:
+    def begin(self, stage: FaultContext) -> Struck:
         stage.wait_in_sync(IN_SYNC_TIMEOUT_S)
         self._node = stage.node_of(self.victim)
         for _ in range(self.times - 1):
@@ -35,10 +35,10 @@ class Drain(Fault):
         stage.wait_for(f"no leadership at the drained node {self._node}", lambda: self._leads_nothing(stage), IN_SYNC_TIMEOUT_S)
         return Struck((self._node,), f"{self.times} times")
 
-    def end(self, stage: Stage) -> None:
+    def end(self, stage: FaultContext) -> None:
         command(stage, "nodes", "undrain", self._node)
 
-    def _leads_nothing(self, stage: Stage) -> bool:
+    def _leads_nothing(self, stage: FaultContext) -> bool:
         return all(place.leader != self._node for place in stage.places())
 
 
@@ -54,7 +54,7 @@ class Reassign(Fault):
     def draw(cls, rng: random.Random) -> Self:
         return cls(hold_s=rng.uniform(0.0, 2.0), victim=Victim.draw(rng), kill=rng.random() < 0.5)
 
-    def begin(self, stage: Stage) -> Struck:
+    def begin(self, stage: FaultContext) -> Struck:
         stage.wait_in_sync(IN_SYNC_TIMEOUT_S)
         self._node = stage.node_of(self.victim)
         topics = sorted({place.topic for place in stage.places() if not place.topic.startswith("_")})
@@ -63,17 +63,17 @@ class Reassign(Fault):
         self._wait_for_replicas(stage, stage.others(self._node))
         return Struck((self._node,), f"{self._topic}{', then killed' if self.kill else ''}")
 
-    def end(self, stage: Stage) -> None:
+    def end(self, stage: FaultContext) -> None:
         self._move(stage, stage.target.nodes)
         if self.kill:
             stage.target.kill(self._node)
             stage.target.start_node(self._node)
         self._wait_for_replicas(stage, stage.target.nodes)
 
-    def _move(self, stage: Stage, nodes: tuple[int, ...], *options: str) -> None:
+    def _move(self, stage: FaultContext, nodes: tuple[int, ...], *options: str) -> None:
         command(stage, "topics", "move", self._topic, "--to", ",".join(map(str, nodes)), *options)
 
-    def _wait_for_replicas(self, stage: Stage, nodes: tuple[int, ...]) -> None:
+    def _wait_for_replicas(self, stage: FaultContext, nodes: tuple[int, ...]) -> None:
         def have_moved() -> bool:
             places = [place for place in stage.places() if place.topic == self._topic]
             return all(set(place.replicas) == set(place.in_sync) == set(nodes) for place in places)
@@ -81,7 +81,7 @@ class Reassign(Fault):
         stage.wait_for(f"{self._topic} in sync on the nodes {nodes}", have_moved, IN_SYNC_TIMEOUT_S)
 
 
-def command(stage: Stage, *words: object) -> None:
+def command(stage: FaultContext, *words: object) -> None:
     quorumlog(stage.target.bootstrap, *words)
 
 

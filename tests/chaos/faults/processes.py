@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from typing import ClassVar, Self
 
 from tests.chaos.faults.fault import Fault, Struck
-from tests.chaos.stage import Stage, Victim
+from tests.chaos.stage import FaultContext, Victim
 
 
 @dataclass
@@ -20,12 +20,12 @@ class Kill(Fault):
     def draw(cls, rng: random.Random) -> Self:
         return cls(hold_s=rng.choice([0.0, rng.uniform(0.0, 4.0)]), victim=Victim.draw(rng))
 
-    def begin(self, stage: Stage) -> Struck:
+    def begin(self, stage: FaultContext) -> Struck:
         self._node = stage.node_of(self.victim)
         stage.target.kill(self._node)
         return Struck((self._node,), str(self.victim))
 
-    def end(self, stage: Stage) -> None:
+    def end(self, stage: FaultContext) -> None:
         stage.target.start_node(self._node, wait=False)
 
 
@@ -39,12 +39,12 @@ class KillBoth(Fault):
     def draw(cls, rng: random.Random) -> Self:
         return cls(hold_s=rng.uniform(0.0, 2.0))
 
-    def begin(self, stage: Stage) -> Struck:
+    def begin(self, stage: FaultContext) -> Struck:
         self._nodes = tuple(sorted({stage.leader(), stage.target.active_controller()}))
         stage.target.kill(*self._nodes)
         return Struck(self._nodes, "leader and controller")
 
-    def end(self, stage: Stage) -> None:
+    def end(self, stage: FaultContext) -> None:
         for node in self._nodes:
             stage.target.start_node(node, wait=False)
 
@@ -59,11 +59,11 @@ class KillAll(Fault):
     def draw(cls, rng: random.Random) -> Self:
         return cls(hold_s=rng.uniform(0.0, 1.0))
 
-    def begin(self, stage: Stage) -> Struck:
+    def begin(self, stage: FaultContext) -> Struck:
         stage.target.kill(*stage.target.nodes)
         return Struck(stage.target.nodes)
 
-    def end(self, stage: Stage) -> None:
+    def end(self, stage: FaultContext) -> None:
         for node in stage.living:
             stage.target.start_node(node, wait=False)
 
@@ -79,14 +79,14 @@ class KillTwice(Fault):
     def draw(cls, rng: random.Random) -> Self:
         return cls(hold_s=rng.uniform(0.0, 1.0), victim=Victim.draw(rng))
 
-    def begin(self, stage: Stage) -> Struck:
+    def begin(self, stage: FaultContext) -> Struck:
         self._node = stage.node_of(self.victim)
         stage.target.kill(self._node)
         stage.target.start_node(self._node)
         stage.target.kill(self._node)
         return Struck((self._node,), str(self.victim))
 
-    def end(self, stage: Stage) -> None:
+    def end(self, stage: FaultContext) -> None:
         stage.target.start_node(self._node, wait=False)
 
 
@@ -102,7 +102,7 @@ class KillInStart(Fault):
     def draw(cls, rng: random.Random) -> Self:
         return cls(hold_s=rng.uniform(0.0, 1.0), victim=Victim.draw(rng), into_start_s=rng.uniform(0.1, 1.5))
 
-    def begin(self, stage: Stage) -> Struck:
+    def begin(self, stage: FaultContext) -> Struck:
         self._node = stage.node_of(self.victim)
         stage.target.kill(self._node)
         stage.target.start_node(self._node, wait=False)
@@ -110,7 +110,7 @@ class KillInStart(Fault):
         stage.target.kill(self._node)
         return Struck((self._node,), str(self.victim))
 
-    def end(self, stage: Stage) -> None:
+    def end(self, stage: FaultContext) -> None:
         stage.target.start_node(self._node, wait=False)
 
 
@@ -125,12 +125,12 @@ class Pause(Fault):
     def draw(cls, rng: random.Random) -> Self:
         return cls(hold_s=rng.choice([rng.uniform(0.2, 2.5), rng.uniform(2.5, 12.0)]), victim=Victim.draw(rng))
 
-    def begin(self, stage: Stage) -> Struck:
+    def begin(self, stage: FaultContext) -> Struck:
         self._node = stage.node_of(self.victim)
         stage.target.pause(self._node)
         return Struck((self._node,), str(self.victim))
 
-    def end(self, stage: Stage) -> None:
+    def end(self, stage: FaultContext) -> None:
         stage.target.resume(self._node)
 
 
@@ -145,10 +145,10 @@ class Restart(Fault):
     def draw(cls, rng: random.Random) -> Self:
         return cls(hold_s=rng.choice([0.0, rng.uniform(0.0, 3.0)]), victim=Victim.draw(rng))
 
-    def begin(self, stage: Stage) -> Struck:
+    def begin(self, stage: FaultContext) -> Struck:
         self._node = stage.node_of(self.victim)
         stage.target.stop_node(self._node)
         return Struck((self._node,), str(self.victim))
 
-    def end(self, stage: Stage) -> None:
+    def end(self, stage: FaultContext) -> None:
         stage.target.start_node(self._node, wait=False)

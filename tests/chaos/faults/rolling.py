@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from typing import ClassVar, Self
 
 from tests.chaos.faults.fault import Fault, Struck
-from tests.chaos.stage import Stage
+from tests.chaos.stage import FaultContext
 
 IN_SYNC_TIMEOUT_S = 30.0
 MOVE_TIMEOUT_S = 30.0
@@ -22,13 +22,13 @@ class RollingRestart(Fault):
     def draw(cls, rng: random.Random) -> Self:
         return cls(hold_s=0.0, first=rng.randrange(1 << 16))
 
-    def begin(self, stage: Stage) -> Struck:
+    def begin(self, stage: FaultContext) -> Struck:
         for node in in_turn(stage.living, self.first):
             stage.target.stop_node(node)
             stage.target.start_node(node)
         return Struck(stage.living)
 
-    def end(self, stage: Stage) -> None:
+    def end(self, stage: FaultContext) -> None:
         """Nothing is left to heal."""
 
 
@@ -43,14 +43,14 @@ class RollingUpgrade(Fault):
     def draw(cls, rng: random.Random) -> Self:
         return cls(hold_s=0.0, first=rng.randrange(1 << 16))
 
-    def begin(self, stage: Stage) -> Struck:
+    def begin(self, stage: FaultContext) -> Struck:
         for node in in_turn(stage.living, self.first):
             stage.wait_in_sync(IN_SYNC_TIMEOUT_S)
             stage.target.stop_node(node)
             stage.target.start_node(node)
         return Struck(stage.living)
 
-    def end(self, stage: Stage) -> None:
+    def end(self, stage: FaultContext) -> None:
         """Nothing is left to heal."""
 
 
@@ -65,17 +65,17 @@ class Move(Fault):
     def draw(cls, rng: random.Random) -> Self:
         return cls(hold_s=rng.uniform(0.0, 2.0))
 
-    def begin(self, stage: Stage) -> Struck:
+    def begin(self, stage: FaultContext) -> Struck:
         self._node = stage.leader()
         led = sum(place.leader == self._node for place in stage.places())
         stage.target.stop_node(self._node)
         stage.target.start_node(self._node)
         return Struck((self._node,), f"{led} partitions")
 
-    def end(self, stage: Stage) -> None:
+    def end(self, stage: FaultContext) -> None:
         stage.wait_for(f"leadership back at node {self._node}", lambda: self._leads_what_it_should(stage), MOVE_TIMEOUT_S)
 
-    def _leads_what_it_should(self, stage: Stage) -> bool:
+    def _leads_what_it_should(self, stage: FaultContext) -> bool:
         return all(place.leader == self._node for place in stage.places() if place.replicas[0] == self._node)
 
 

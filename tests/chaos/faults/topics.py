@@ -12,7 +12,7 @@ from confluent_kafka import KafkaError, KafkaException
 from confluent_kafka.admin import AdminClient
 
 from tests.chaos.faults.fault import Fault, Struck
-from tests.chaos.stage import Disorder, Stage
+from tests.chaos.stage import Disorder, FaultContext
 from tests.events import create_topic, judge, made_up, numbered, produce_all, read_all
 
 RECORDS = 300
@@ -34,7 +34,7 @@ class Topics(Fault):
     def draw(cls, rng: random.Random) -> Self:
         return cls(hold_s=rng.uniform(0.0, 1.0), count=rng.randint(1, 4), partitions=rng.randint(1, 5), kill=rng.random() < 0.4)
 
-    def begin(self, stage: Stage) -> Struck:
+    def begin(self, stage: FaultContext) -> Struck:
         self._topics = [f"chaos-passing-{next(_numbers)}" for _ in range(self.count)]
         for topic in self._topics:
             create = partial(create_topic, stage.target.bootstrap, topic, partitions=self.partitions)
@@ -47,14 +47,14 @@ class Topics(Fault):
             stage.target.start_node(node)
         return Struck(victims or stage.living, f"{self.count} topics{', the controller killed' if self.kill else ''}")
 
-    def end(self, stage: Stage) -> None:
+    def end(self, stage: FaultContext) -> None:
         admin = AdminClient({"bootstrap.servers": stage.target.bootstrap, "log_level": 0})
         for topic in self._topics:
             persist(f"delete {topic}", partial(delete_topic, admin, topic), KafkaError.UNKNOWN_TOPIC_OR_PART)
         mine = set(self._topics)
         stage.wait_for(f"topics {self._topics} gone", lambda: mine.isdisjoint(place.topic for place in stage.places()), GONE_S)
 
-    def _use(self, stage: Stage, topic: str) -> None:
+    def _use(self, stage: FaultContext, topic: str) -> None:
         promises = produce_all(stage.target.bootstrap, topic, numbered(made_up(RECORDS)))
         verdict = judge(promises, read_all(stage.target.bootstrap, topic))
         if promises.failed or not verdict.is_clean:

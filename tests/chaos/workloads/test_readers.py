@@ -68,7 +68,7 @@ class FakeConsumer:
         pass
 
 
-class Stage:
+class ReaderHarness:
     def __init__(self, path: Path, *, wanders: bool = False) -> None:
         self._path = path
         self.log = FakeLog()
@@ -110,7 +110,7 @@ def nothing() -> None:
 
 def test_everything_is_read_and_then_read_again(tmp_path: Path) -> None:
     """First as it comes, then from the beginning to the end, which one empty poll proves."""
-    stage = Stage(tmp_path / "history")
+    stage = ReaderHarness(tmp_path / "history")
     stage.log.grow(50)
     operations = stage.read_until(lambda: stage.read_count == 100, nothing)
     once = [(offset, f"p1-{offset}") for offset in range(50)]
@@ -124,7 +124,7 @@ def test_everything_is_read_and_then_read_again(tmp_path: Path) -> None:
 
 def test_a_client_that_fails_is_replaced_where_it_stood(tmp_path: Path) -> None:
     """Nothing is skipped or read twice, and the checker is not told of a move, so that it would notice."""
-    stage = Stage(tmp_path / "history")
+    stage = ReaderHarness(tmp_path / "history")
     stage.log.grow(50)
     stage.log.failing = 3
     operations = stage.read_until(lambda: stage.read_count == 100, nothing)
@@ -136,7 +136,7 @@ def test_a_client_that_fails_is_replaced_where_it_stood(tmp_path: Path) -> None:
 def test_wandering_goes_back_and_says_so(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Records are read again only behind a seek that names their key."""
     monkeypatch.setattr(readers, "WANDER_S", (0.005, 0.02))
-    stage = Stage(tmp_path / "history", wanders=True)
+    stage = ReaderHarness(tmp_path / "history", wanders=True)
     stage.log.grow(50)
     operations = stage.read_until(lambda: stage.read_count > 1_000, nothing)
     assert stage.log.connections > 3
@@ -153,7 +153,7 @@ def test_wandering_goes_back_and_says_so(tmp_path: Path, monkeypatch: pytest.Mon
 def test_a_reader_whose_client_failed_just_before_it_wandered_goes_on(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """It has no client to move then: the next one begins where it wanted to go."""
     monkeypatch.setattr(readers, "WANDER_S", (0.0, 0.0))
-    stage = Stage(tmp_path / "history", wanders=True)
+    stage = ReaderHarness(tmp_path / "history", wanders=True)
     stage.log.grow(50)
     stage.log.failing = 20
     stage.read_until(lambda: stage.log.failing == 0, nothing)
@@ -161,7 +161,7 @@ def test_a_reader_whose_client_failed_just_before_it_wandered_goes_on(tmp_path: 
 
 
 def test_an_end_that_cannot_be_reached_is_told(tmp_path: Path) -> None:
-    stage = Stage(tmp_path / "history")
+    stage = ReaderHarness(tmp_path / "history")
     stage.log.grow(10)
     stage.log.ends_told = {0: 10, 1: 12}
 
@@ -176,14 +176,14 @@ def test_an_end_that_cannot_be_reached_is_told(tmp_path: Path) -> None:
 
 def test_an_end_that_fell_is_told(tmp_path: Path) -> None:
     """The checker could not know: all that is lost was read before."""
-    stage = Stage(tmp_path / "history")
+    stage = ReaderHarness(tmp_path / "history")
     stage.log.grow(10)
     stage.read_until(lambda: stage.read_count == 20, stage.log.lose_one)
     assert stage.reader.fallen == {"orders-0": "ends at offset 9, was read to 10"}
 
 
 def test_a_cluster_that_does_not_tell_its_ends(tmp_path: Path) -> None:
-    stage = Stage(tmp_path / "history")
+    stage = ReaderHarness(tmp_path / "history")
     stage.log.ends_told = {}
     stage.read_until(lambda: True, nothing, finish_s=0.1)
     assert isinstance(stage.reader.failure, TimeoutError)

@@ -46,7 +46,7 @@ class FakeProducer:
         self.is_closed = True
 
 
-class Stage:
+class SenderHarness:
     """Clients of one sender with two processes, each with a script; a sender that runs out of clients cannot connect."""
 
     def __init__(self, path: Path, *scripts: Script) -> None:
@@ -104,7 +104,7 @@ def sends_of(operations: list[Operation]) -> list[tuple[Outcome, Send]]:
 def test_each_record_is_told_with_its_outcome(tmp_path: Path) -> None:
     """Of a batch with several outcomes each record keeps its own, in the order of sending."""
     answers = [Answer(Outcome.OK, 0, 5), Answer(Outcome.UNKNOWN), Answer(Outcome.FAIL)]
-    stage = Stage(tmp_path / "history", lambda number: answers[number % 3])
+    stage = SenderHarness(tmp_path / "history", lambda number: answers[number % 3])
     operations = stage.run_until(lambda: stage.record.counts.sent > 100)
     found = {step.value: outcome for outcome, step in sends_of(operations)}
     names = [name_in(None, value) for value in stage.clients[0].values]
@@ -115,7 +115,7 @@ def test_each_record_is_told_with_its_outcome(tmp_path: Path) -> None:
 
 
 def test_the_partition_of_an_answer_is_the_one_that_counts(tmp_path: Path) -> None:
-    stage = Stage(tmp_path / "history", lambda number: Answer(Outcome.OK, 3, number))
+    stage = SenderHarness(tmp_path / "history", lambda number: Answer(Outcome.OK, 3, number))
     operations = stage.run_until(lambda: stage.record.counts.acknowledged > 0)
     assert {step.key for _, step in sends_of(operations)} == {"orders-3"}
     assert stage.record.acks.keys() == ["orders-3"]
@@ -123,7 +123,7 @@ def test_the_partition_of_an_answer_is_the_one_that_counts(tmp_path: Path) -> No
 
 def test_only_timed_keys_are_timed(tmp_path: Path) -> None:
     """Where processes wait for several keys at once, the silence of one tells nothing about it."""
-    stage = Stage(tmp_path / "history", stored)
+    stage = SenderHarness(tmp_path / "history", stored)
     stage.run_until(lambda: stage.record.counts.acknowledged > 0)
     assert stage.record.acks.keys() == []
 
@@ -131,7 +131,7 @@ def test_only_timed_keys_are_timed(tmp_path: Path) -> None:
 @pytest.mark.parametrize("answer", [Answer(Outcome.UNKNOWN, is_fatal=True), Answer(Outcome.FAIL)])
 def test_a_client_that_is_of_no_use_is_replaced(tmp_path: Path, answer: Answer) -> None:
     """At once after a fatal error, after a few batches that brought nothing otherwise; and the next one goes on."""
-    stage = Stage(tmp_path / "history", lambda _: answer, stored)
+    stage = SenderHarness(tmp_path / "history", lambda _: answer, stored)
     stage.run_until(lambda: stage.record.counts.acknowledged > 0)
     assert len(stage.clients) == 2
     assert stage.sender.unanswered == 0
@@ -140,7 +140,7 @@ def test_a_client_that_is_of_no_use_is_replaced(tmp_path: Path, answer: Answer) 
 def test_a_silent_client_is_given_up(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """What it did not answer is unknown and never completes; other processes and another client take over."""
     monkeypatch.setattr(senders, "OVERDUE_S", 0.05)
-    stage = Stage(tmp_path / "history", lambda _: None, stored)
+    stage = SenderHarness(tmp_path / "history", lambda _: None, stored)
     operations = stage.run_until(lambda: stage.record.counts.acknowledged > 0)
     silent = [operation for operation in operations if operation.completed is None]
     assert {operation.outcome for operation in silent} == {Outcome.UNKNOWN}
@@ -152,7 +152,7 @@ def test_a_silent_client_is_given_up(tmp_path: Path, monkeypatch: pytest.MonkeyP
 
 def test_the_end_does_not_wait_for_ever(tmp_path: Path) -> None:
     """Of a batch that is half answered at the end, the half that is known is kept."""
-    stage = Stage(tmp_path / "history", lambda number: stored(number) if number == 0 else None)
+    stage = SenderHarness(tmp_path / "history", lambda number: stored(number) if number == 0 else None)
     operations = stage.run_until(lambda: bool(stage.clients and len(stage.clients[0].values) > 2), finish_s=0.0)
     assert [outcome for outcome, _ in sends_of(operations)].count(Outcome.OK) == 1
     assert stage.record.counts.unknown == stage.sender.unanswered > 0
@@ -161,7 +161,7 @@ def test_the_end_does_not_wait_for_ever(tmp_path: Path) -> None:
 def test_a_client_that_blocks_gets_smaller_batches(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Otherwise each record of a batch could cost the time that a client waits for metadata."""
     monkeypatch.setattr(senders, "HANDOVER_S", 0.0)
-    stage = Stage(tmp_path / "history", stored)
+    stage = SenderHarness(tmp_path / "history", stored)
     operations = stage.run_until(lambda: stage.record.counts.acknowledged > 10)
     assert {len(operation.steps) for operation in operations} == {1}
     assert stage.record.counts.sent == len(stage.clients[0].values)
@@ -169,7 +169,7 @@ def test_a_client_that_blocks_gets_smaller_batches(tmp_path: Path, monkeypatch: 
 
 def test_nobody_to_connect_to(tmp_path: Path) -> None:
     """Nothing is sent, and the end comes all the same."""
-    stage = Stage(tmp_path / "history")
+    stage = SenderHarness(tmp_path / "history")
     assert stage.run_until(lambda: True) == []
 
 

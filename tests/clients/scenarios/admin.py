@@ -4,12 +4,12 @@ from functools import partial
 
 from tests.clients.scenarios import Scenario
 from tests.clients.scenarios.records import numbered
-from tests.clients.stage import Stage, eventually, refused
+from tests.clients.stage import ClientScenario, eventually, refused
 from tests.cluster.barriers import wait_for_metadata
 from tests.cluster.libraries import Message
 
 
-def topics(at: Stage) -> None:
+def topics(at: ClientScenario) -> None:
     """Made, shown, grown, deleted."""
     call, name = at.client.call, at.name("life")
     call("create_topic", name=name, partitions=2, replicas=3, configs={"retention.ms": "123456"})
@@ -25,7 +25,7 @@ def topics(at: Stage) -> None:
     refused(3, lambda: call("delete_topic", name=name))
 
 
-def wrong_topics(at: Stage) -> None:
+def wrong_topics(at: ClientScenario) -> None:
     call = at.client.call
     wrong = {"name": at.name("wrong"), "partitions": 1, "replicas": 3, "configs": {}}
     refused(17, lambda: call("create_topic", **wrong | {"name": "not/a/name"}))
@@ -35,7 +35,7 @@ def wrong_topics(at: Stage) -> None:
     refused(40, lambda: call("create_topic", **wrong | {"configs": {"retention.ms": "long"}}))
 
 
-def topic_configs(at: Stage) -> None:
+def topic_configs(at: ClientScenario) -> None:
     topic, key = at.topic(), "max.message.bytes"
     assert at.client.call("configs", type="topic", name=topic)[key] == "1048588"
     at.client.call("set_config", type="topic", name=topic, key=key, value="2000")
@@ -45,7 +45,7 @@ def topic_configs(at: Stage) -> None:
     refused(10, lambda: at.client.produce(topic, [Message(b"x" * 3000)], acks="all"))
 
 
-def configs_shown(at: Stage) -> None:
+def configs_shown(at: ClientScenario) -> None:
     topic = at.topic(retention_ms="123456")
     found = at.client.call("configs", type="topic", name=topic)
     assert found["retention.ms"] == "123456"
@@ -53,7 +53,7 @@ def configs_shown(at: Stage) -> None:
     assert {"compression.type", "min.insync.replicas", "message.timestamp.type", "segment.bytes"} <= set(found)
 
 
-def broker_configs(at: Stage) -> None:
+def broker_configs(at: ClientScenario) -> None:
     """Shown, and one that takes effect at once."""
     found = at.client.call("configs", type="broker", name="1")
     assert found["num.partitions"] == "2", found["num.partitions"]
@@ -65,20 +65,20 @@ def broker_configs(at: Stage) -> None:
     refused(42, lambda: at.client.call("set_config", type="broker", name="1", key="log.retention.ms", value="long"))
 
 
-def group_configs(at: Stage) -> None:
+def group_configs(at: ClientScenario) -> None:
     group, key = at.name("configured"), "consumer.session.timeout.ms"
     at.client.call("set_config", type="group", name=group, key=key, value="46000")
     eventually(lambda: at.client.call("configs", type="group", name=group).get(key) == "46000", f"{key} is set")
     refused(40, lambda: at.client.call("set_config", type="group", name=group, key=key, value="1"))
 
 
-def cluster(at: Stage) -> None:
+def cluster(at: ClientScenario) -> None:
     _, brokers, controller = at.client.call("cluster")
     assert sorted(brokers.values()) == sorted(at.peer.access.bootstrap_servers.split(",")), brokers
     assert str(controller) in brokers
 
 
-def a_group(at: Stage) -> tuple[str, str]:
+def a_group(at: ClientScenario) -> tuple[str, str]:
     """A group with an offset and without members, and its topic."""
     topic, group = at.topic(retention_ms="-1"), at.name("g")
     at.client.produce(topic, numbered(10), acks="all")
@@ -88,7 +88,7 @@ def a_group(at: Stage) -> tuple[str, str]:
     return topic, group
 
 
-def groups_shown(at: Stage) -> None:
+def groups_shown(at: ClientScenario) -> None:
     _, group = a_group(at)
     assert group in at.client.call("groups")
     eventually(lambda: at.client.call("group", group=group) == ["stable", 1], "the group is stable with one member")
@@ -96,12 +96,12 @@ def groups_shown(at: Stage) -> None:
     eventually(lambda: at.client.call("group", group=group) == ["empty", 0], "the group is empty")
 
 
-def group_offsets(at: Stage) -> None:
+def group_offsets(at: ClientScenario) -> None:
     topic, group = a_group(at)
     assert at.client.call("group_offsets", group=group) == [[topic, 0, 10, "kept"]]
 
 
-def group_offsets_set(at: Stage) -> None:
+def group_offsets_set(at: ClientScenario) -> None:
     """Refused while there are members; taken when they are gone, and obeyed by the next one."""
     topic, group = a_group(at)
     change = partial(at.client.call, "set_group_offset", group=group, topic=topic, partition=0, offset=4)
@@ -115,12 +115,12 @@ def group_offsets_set(at: Stage) -> None:
     assert member.places[0] == (0, 4)
 
 
-def _is_empty(at: Stage, group: str) -> bool:
+def _is_empty(at: ClientScenario, group: str) -> bool:
     found = at.peer.admin.describe_consumer_groups([group])[group].result(30)
     return len(found.members) == 0
 
 
-def group_offsets_forgotten(at: Stage) -> None:
+def group_offsets_forgotten(at: ClientScenario) -> None:
     topic, group = a_group(at)
     forget = partial(at.client.call, "forget_group_offset", group=group, topic=topic, partition=0)
     refused(86, forget)
@@ -130,7 +130,7 @@ def group_offsets_forgotten(at: Stage) -> None:
     assert at.group_ends(group, topic).get(0, (-1001, ""))[0] < 0
 
 
-def groups_deleted(at: Stage) -> None:
+def groups_deleted(at: ClientScenario) -> None:
     _, group = a_group(at)
     refused(68, lambda: at.client.call("delete_group", group=group))
     at.clear()
@@ -141,7 +141,7 @@ def groups_deleted(at: Stage) -> None:
     refused(69, lambda: at.client.call("delete_group", group=group))
 
 
-def reassigned(at: Stage) -> None:
+def reassigned(at: ClientScenario) -> None:
     """A partition moves, with its data, and its first replica can be made to lead."""
     topic = at.name("moved")
     at.client.call("create_topic", name=topic, partitions=1, replicas=2, configs={"retention.ms": "-1"})
@@ -157,12 +157,12 @@ def reassigned(at: Stage) -> None:
     assert len(found) == 20
 
 
-def _where(at: Stage, topic: str) -> list[list[int]]:
+def _where(at: ClientScenario, topic: str) -> list[list[int]]:
     replicas, in_sync, _ = at.client.call("replicas", topic=topic, partition=0)
     return [replicas, sorted(in_sync)]
 
 
-def elected(at: Stage) -> None:
+def elected(at: ClientScenario) -> None:
     """The preferred leader leads already: ELECTION_NOT_NEEDED. An unknown partition is refused."""
     topic = at.topic()
     refused(84, lambda: at.client.call("elect_leader", topic=topic, partition=0))

@@ -5,13 +5,13 @@ from collections.abc import Iterator
 from tests.clients.driver import Member
 from tests.clients.scenarios import FaultScenario
 from tests.clients.scenarios.groups import PARTITIONS, fill, read_by, shares
-from tests.clients.stage import Stage, eventually
+from tests.clients.stage import ClientScenario, eventually
 
 COUNT = 600
 PAUSE_MS = 5
 
 
-def leader_dies(at: Stage, victim: int) -> Iterator[None]:
+def leader_dies(at: ClientScenario, victim: int) -> Iterator[None]:
     """Everything is acknowledged, and everything acknowledged is read, once and in order."""
     topic = at.topic(3)
     eventually(lambda: victim in at.leaders(topic).values(), f"node {victim} leads a partition of {topic}")
@@ -36,7 +36,7 @@ def _differ(got: list[tuple[int, bytes | None]], sent: list[tuple[int, bytes]]) 
     return next(((one, other) for one, other in zip(got, sent, strict=False) if one != other), "none")
 
 
-def coordinator_dies(at: Stage, victim: int) -> Iterator[None]:
+def coordinator_dies(at: ClientScenario, victim: int) -> Iterator[None]:
     """The group goes on from what it committed: no record is skipped, no offset is reset."""
     topic, group = at.topic(PARTITIONS, retention_ms="-1"), at.group_on(victim)
     yield
@@ -56,7 +56,7 @@ def coordinator_dies(at: Stage, victim: int) -> Iterator[None]:
     eventually(lambda: _committed(at, members, group, topic) == {40}, "all is committed")
 
 
-def _committed(at: Stage, members: list[Member], group: str, topic: str) -> set[int]:
+def _committed(at: ClientScenario, members: list[Member], group: str, topic: str) -> set[int]:
     """Whoever owns a partition since a moment ago may have to read on before it can commit the end."""
     for member in members:
         at.client.call("commit", member=member.name, metadata="")

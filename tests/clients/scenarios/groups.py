@@ -6,7 +6,7 @@ from typing import Any
 from tests.clients.driver import Member
 from tests.clients.scenarios import Scenario
 from tests.clients.scenarios.records import numbered
-from tests.clients.stage import Stage, eventually
+from tests.clients.stage import ClientScenario, eventually
 
 PARTITIONS = 6
 Assignor = tuple[str, str | None]  # protocol and assignor
@@ -17,13 +17,13 @@ PROTOCOLS: dict[str, Assignor] = {
 }
 
 
-def fill(at: Stage, topic: str, rounds: int, start: int = 0) -> None:
+def fill(at: ClientScenario, topic: str, rounds: int, start: int = 0) -> None:
     """So many records more in each partition."""
     for partition in range(PARTITIONS):
         at.client.produce(topic, numbered(rounds, partition, start), acks="all")
 
 
-def resume(protocol: str, at: Stage) -> None:
+def resume(protocol: str, at: ClientScenario) -> None:
     """A second life of a member begins where the first one committed, and its metadata are kept."""
     topic, group = at.topic(retention_ms="-1"), at.name("g")
     at.client.produce(topic, numbered(30), acks="all")
@@ -39,7 +39,7 @@ def resume(protocol: str, at: Stage) -> None:
     assert not first.errors + second.errors, first.errors + second.errors
 
 
-def not_committed(at: Stage) -> None:
+def not_committed(at: ClientScenario) -> None:
     """What was not committed is read again."""
     topic, group = at.topic(retention_ms="-1"), at.name("g")
     at.client.produce(topic, numbered(10), acks="all")
@@ -49,7 +49,7 @@ def not_committed(at: Stage) -> None:
         at.leave(member)
 
 
-def rewinds(at: Stage) -> None:
+def rewinds(at: ClientScenario) -> None:
     """Ten groups on a topic; one rewinds, the others are not disturbed."""
     topic = at.topic(retention_ms="-1")
     at.client.produce(topic, numbered(20), acks="all")
@@ -79,7 +79,7 @@ def read_by(members: list[Member], since: dict[str, int]) -> set[tuple[int, int]
     return {place for member in members for place in member.places[since.get(member.name, 0) :]}
 
 
-def rebalance(assignor: Assignor, at: Stage) -> None:
+def rebalance(assignor: Assignor, at: ClientScenario) -> None:
     """Three members come and go; each partition has one owner, and every record is read."""
     protocol, name = assignor
     topic, group = at.topic(PARTITIONS, retention_ms="-1"), at.name("g")
@@ -108,7 +108,7 @@ def rebalance(assignor: Assignor, at: Stage) -> None:
     assert not [error for member in members for error in member.errors]
 
 
-def undisturbed(at: Stage) -> None:
+def undisturbed(at: ClientScenario) -> None:
     """While a member joins with KIP-848, a partition that stays is never taken away."""
     topic, group = at.topic(PARTITIONS), at.name("g")
     first = at.join("a", group, topic, protocol="consumer")
@@ -119,7 +119,7 @@ def undisturbed(at: Stage) -> None:
     assert all(kept <= assigned for assigned in first.assignments if assigned), first.assignments
 
 
-def static_member(protocol: str, at: Stage) -> None:
+def static_member(protocol: str, at: ClientScenario) -> None:
     """A static member that comes back gets what it had; nobody else notices."""
     topic, group = at.topic(PARTITIONS), at.name("g")
     how: dict[str, Any] = {"protocol": protocol, "session_ms": 20_000}
@@ -133,7 +133,7 @@ def static_member(protocol: str, at: Stage) -> None:
     assert len(first.assignments) == told, f"the other member was disturbed: {first.assignments}"
 
 
-def member_dies(at: Stage) -> None:
+def member_dies(at: ClientScenario) -> None:
     """kill -9 of a member's process: after its session the other has everything, from what was committed."""
     topic, group = at.topic(PARTITIONS, retention_ms="-1"), at.name("g")
     how: dict[str, Any] = {"protocol": "classic", "session_ms": 6000}

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from functools import partial
 
 from tests.clients.scenarios import Scenario
-from tests.clients.stage import Stage, eventually, refused
+from tests.clients.stage import ClientScenario, eventually, refused
 from tests.cluster.libraries import BEGINNING, END, Message
 
 CODECS = ("none", "gzip", "snappy", "lz4", "zstd")
@@ -24,7 +24,7 @@ def numbered(count: int, partition: int = 0, start: int = 0) -> list[Message]:
     return [Message(b"%d" % index, b"k", (), OLD_MS + index, partition) for index in range(start, start + count)]
 
 
-def comes_back(codec: str, at: Stage) -> None:
+def comes_back(codec: str, at: ClientScenario) -> None:
     topic = at.topic(retention_ms="-1")
     compression = None if codec == "none" else codec
     assert at.client.produce(topic, SENT, acks="all", compression=compression) == [(0, index) for index in range(len(SENT))]
@@ -39,7 +39,7 @@ def _same(found: Sequence[tuple[int, Message]], who: str) -> None:
         assert message == sent, f"{who} {message} at offset {offset}, sent was {sent}"
 
 
-def every_acks(acks: str | int, at: Stage) -> None:
+def every_acks(acks: str | int, at: ClientScenario) -> None:
     topic = at.topic(retention_ms="-1")
     sent = numbered(10)
     places = at.client.produce(topic, sent, acks=acks)
@@ -48,7 +48,7 @@ def every_acks(acks: str | int, at: Stage) -> None:
     assert [message.value for _, message in found] == [message.value for message in sent]
 
 
-def large(at: Stage) -> None:
+def large(at: ClientScenario) -> None:
     """Up to max.message.bytes; beyond it the client is told MESSAGE_TOO_LARGE."""
     topic = at.topic()
     fitting = Message(os.urandom(1_000_000))
@@ -58,7 +58,7 @@ def large(at: Stage) -> None:
     assert place[1].value == fitting.value
 
 
-def raised_limit(at: Stage) -> None:
+def raised_limit(at: ClientScenario) -> None:
     topic = at.topic(max_message_bytes="9000000")
     big = Message(os.urandom(8_000_000))
     assert at.client.produce(topic, [big], acks="all", record_bytes_max=20_000_000) == [(0, 0)]
@@ -66,14 +66,14 @@ def raised_limit(at: Stage) -> None:
     assert place[1].value == big.value
 
 
-def born(at: Stage) -> None:
+def born(at: ClientScenario) -> None:
     topic = at.name("born")
     assert at.client.produce(topic, [Message(b"first")], acks="all") == [(0, 0)]
     ((place,),) = at.client.read(topic, 0, (BEGINNING, 1))
     assert place[1].value == b"first"
 
 
-def places(at: Stage) -> None:
+def places(at: ClientScenario) -> None:
     """From the beginning, from an offset, and what comes after the end."""
     topic = at.topic(retention_ms="-1")
     at.client.produce(topic, numbered(20), acks="all")
@@ -82,7 +82,7 @@ def places(at: Stage) -> None:
     assert [offset for offset, _ in middle] == list(range(13, 20))
 
 
-def from_the_end(at: Stage) -> None:
+def from_the_end(at: ClientScenario) -> None:
     topic = at.topic(retention_ms="-1")
     at.client.produce(topic, numbered(20), acks="all")
     future = at.client.start("read", topic=topic, partition=0, steps=[[END, 1]])
@@ -94,7 +94,7 @@ def from_the_end(at: Stage) -> None:
     assert found["offset"] >= 20, found
 
 
-def offsets(at: Stage) -> None:
+def offsets(at: ClientScenario) -> None:
     topic = at.topic(2, retention_ms="-1")
     for start in (1000, 2000):
         sent = [Message(b"%d" % index, b"k", (), start + 10 * index) for index in range(10)]
@@ -106,7 +106,7 @@ def offsets(at: Stage) -> None:
     assert at.client.call("offset", topic=topic, partition=1, at="latest") == 0
 
 
-def replay(at: Stage) -> None:
+def replay(at: ClientScenario) -> None:
     """One consumer reads, rewinds, and reads the same; compressed batches are entered in their middle."""
     topic = at.topic(retention_ms="-1")
     at.client.produce(topic, numbered(100), acks="all", compression="gzip")
@@ -116,7 +116,7 @@ def replay(at: Stage) -> None:
     assert once_more == all_of_it[3:13]
 
 
-def deleted_records(at: Stage) -> None:
+def deleted_records(at: ClientScenario) -> None:
     topic = at.topic(retention_ms="-1")
     at.client.produce(topic, numbered(10), acks="all")
     assert at.client.call("delete_records", topic=topic, partition=0, before=6) == 6

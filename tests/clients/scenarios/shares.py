@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from tests.clients.scenarios import Scenario
 from tests.clients.scenarios.transactions import PARTITIONS, Transactor
-from tests.clients.stage import Stage, eventually
+from tests.clients.stage import ClientScenario, eventually
 from tests.cluster.group_settings import configure_group
 from tests.cluster.libraries import Message
 
@@ -25,7 +25,7 @@ class Delivery(NamedTuple):
 class Worker:
     """A member that polls only when it is asked to."""
 
-    def __init__(self, at: Stage, name: str) -> None:
+    def __init__(self, at: ClientScenario, name: str) -> None:
         self._client, self._name = at.client, name
 
     def poll(self) -> list[Delivery]:
@@ -54,7 +54,7 @@ class Worker:
 class Queue:
     """A topic, and a group that reads it from its start."""
 
-    def __init__(self, at: Stage, settings: Mapping[str, str] | None = None, partitions: int = 1) -> None:
+    def __init__(self, at: ClientScenario, settings: Mapping[str, str] | None = None, partitions: int = 1) -> None:
         self._at, self.topic, self._group = at, at.topic(partitions), at.name("g")
         configure_group(at.peer.bootstrap_servers, self._group, {"share.auto.offset.reset": "earliest", **(settings or {})})
 
@@ -76,7 +76,7 @@ def times(number: int, values: Sequence[str]) -> list[Delivery]:
     return [Delivery(value, number) for value in values]
 
 
-def implicit(at: Stage) -> None:
+def implicit(at: ClientScenario) -> None:
     """A commit accepts the records of the last poll, so the next member gets only newer ones."""
     queue = Queue(at)
     queue.send("abc")
@@ -91,7 +91,7 @@ def implicit(at: Stage) -> None:
         assert worker.take() == times(1, "d")
 
 
-def explicit(at: Stage) -> None:
+def explicit(at: ClientScenario) -> None:
     """Only the released record returns, and only until the limit of deliveries."""
     queue = Queue(at, {"share.delivery.count.limit": "3"})
     queue.send("abc")
@@ -101,7 +101,7 @@ def explicit(at: Stage) -> None:
         assert worker.work(1) == times(1, "d")
 
 
-def closed(at: Stage) -> None:
+def closed(at: ClientScenario) -> None:
     """The lock is longer than the scenario waits."""
     queue = Queue(at, {"share.record.lock.duration.ms": "300000"})
     queue.send("a")
@@ -111,7 +111,7 @@ def closed(at: Stage) -> None:
         assert worker.work(1) == times(2, "a")
 
 
-def limited(at: Stage) -> None:
+def limited(at: ClientScenario) -> None:
     """Two members share one batch."""
     queue = Queue(at)
     with queue.worker("first", limit=2) as first, queue.worker("second", limit=3) as second:
@@ -121,7 +121,7 @@ def limited(at: Stage) -> None:
         assert first.acknowledge(["accept"] * 2) == second.acknowledge(["accept"] * 3) == []
 
 
-def renewed(at: Stage) -> None:
+def renewed(at: ClientScenario) -> None:
     """A member holds a record for longer than its lock lasts."""
     queue = Queue(at, {"share.record.lock.duration.ms": str(SHORT_LOCK_MS)})
     queue.send("a")
@@ -135,7 +135,7 @@ def renewed(at: Stage) -> None:
         assert worker.acknowledge(["accept"]) == []
 
 
-def expired(at: Stage) -> None:
+def expired(at: ClientScenario) -> None:
     """The member that has lost the lock cannot acknowledge."""
     queue = Queue(at, {"share.record.lock.duration.ms": "2000"})
     queue.send("a")
@@ -145,7 +145,7 @@ def expired(at: Stage) -> None:
         assert slow.acknowledge(["accept"]) == [INVALID_RECORD_STATE]
 
 
-def committed(at: Stage) -> None:
+def committed(at: ClientScenario) -> None:
     queue = Queue(at, {"share.isolation.level": "read_committed"}, PARTITIONS)
     with queue.worker("w") as worker:
         producer = Transactor(at, "p", queue.topic, at.name("id"))

@@ -5,7 +5,7 @@ from collections.abc import Sequence
 
 from tests.clients.driver import wire_record
 from tests.clients.scenarios import Scenario
-from tests.clients.stage import Stage, eventually
+from tests.clients.stage import ClientScenario, eventually
 from tests.cluster.libraries import Message, Refused
 
 FENCED = (47, 90)  # INVALID_PRODUCER_EPOCH, PRODUCER_FENCED: which one depends on the version and on the request
@@ -15,7 +15,7 @@ PARTITIONS = 2
 class Transactor:
     """A transactional producer of the client."""
 
-    def __init__(self, at: Stage, name: str, topic: str, transactional_id: str) -> None:
+    def __init__(self, at: ClientScenario, name: str, topic: str, transactional_id: str) -> None:
         self._at, self._name, self._topic = at, at.name(name), topic
         at.client.call("transactor", transactor=self._name, transactional_id=transactional_id)
 
@@ -25,12 +25,12 @@ class Transactor:
         self._at.client.call("transact", transactor=self._name, topic=self._topic, records=records, offset=offset, end=end)
 
 
-def committed(at: Stage, topic: str, partition: int, count: int) -> list[str]:
+def committed(at: ClientScenario, topic: str, partition: int, count: int) -> list[str]:
     found = at.client.call("read_committed", topic=topic, partition=partition, count=count)
     return [base64.b64decode(text).decode() for text in found]
 
 
-def ended(at: Stage) -> None:
+def ended(at: ClientScenario) -> None:
     """Four in turn, over two partitions: every second one is aborted. Who reads everything sees both kinds."""
     topic = at.topic(PARTITIONS, retention_ms="-1")
     producer = Transactor(at, "p", topic, at.name("id"))
@@ -41,7 +41,7 @@ def ended(at: Stage) -> None:
     assert at.reference().ends(topic, 0)[1] >= 8
 
 
-def offsets(at: Stage) -> None:
+def offsets(at: ClientScenario) -> None:
     """A group's offset goes with its transaction, or not at all."""
     topic, group = at.topic(PARTITIONS, retention_ms="-1"), at.name("g")
     producer = Transactor(at, "p", topic, at.name("id"))
@@ -54,7 +54,7 @@ def offsets(at: Stage) -> None:
     assert committed(at, topic, 0, 2) == ["a", "c"]
 
 
-def fenced(at: Stage) -> None:
+def fenced(at: ClientScenario) -> None:
     """The second instance ends what the first had open; the first is told."""
     topic, name = at.topic(PARTITIONS, retention_ms="-1"), at.name("id")
     first = Transactor(at, "first", topic, name)

@@ -20,10 +20,10 @@ from tests.partitions.compaction.stage import COMPACT, put, records
 from tests.partitions.stage import SETTINGS, Host, state_of
 from tests.sim.runners import SlowWorker
 
-Drive = Callable[["Stage"], Any]
+Drive = Callable[["CompactorHarness"], Any]
 
 
-class Stage:
+class CompactorHarness:
     """Some partitions of a node, as `Replicas` would hold them, and the compactor."""
 
     def __init__(self, **settings: str) -> None:
@@ -87,7 +87,7 @@ class Stage:
 
 def driven(drive: Drive, **settings: str) -> None:
     async def main() -> None:
-        stage = Stage(**settings)
+        stage = CompactorHarness(**settings)
         await drive(stage)
         await stage.close()
 
@@ -97,7 +97,7 @@ def driven(drive: Drive, **settings: str) -> None:
 def test_dirty_logs_are_compacted_one_after_the_other() -> None:
     """After the first pause, the dirtiest first; what is not compacted by its settings is left alone."""
 
-    async def drive(stage: Stage) -> None:
+    async def drive(stage: CompactorHarness) -> None:
         ended = []
         stage.compactor.on_done = lambda partition, done: ended.append(partition)  # type: ignore[method-assign]
         deleting = stage.add(1, values=60, config=replace(COMPACT, cleanup_policy="delete"))
@@ -118,7 +118,7 @@ def test_dirty_logs_are_compacted_one_after_the_other() -> None:
 def test_a_request_is_met_at_once() -> None:
     """Nobody waits for the pause to end, and the active segment is closed for it."""
 
-    async def drive(stage: Stage) -> None:
+    async def drive(stage: CompactorHarness) -> None:
         partition = stage.add(1, values=3, config=replace(COMPACT, min_cleanable_dirty_ratio=1.0))
         stage.compactor.start()
         await asyncio.sleep(0.01)
@@ -135,7 +135,7 @@ def test_a_request_is_met_at_once() -> None:
 def test_a_log_that_fails_lets_others_go_first() -> None:
     """And is tried again after a while; a damaged one is reported."""
 
-    async def drive(stage: Stage) -> None:
+    async def drive(stage: CompactorHarness) -> None:
         broken, damaged, sound = (stage.add(number, values=60) for number in (1, 2, 3))
         directory = directory_name(damaged.tp, damaged.topic_id)
         stage.host.disk.corrupt(f"{directory}/{stage.host.disk.list(directory)[1]}", 70)
@@ -155,7 +155,7 @@ def test_a_log_that_fails_lets_others_go_first() -> None:
 def test_a_log_that_goes_is_let_go_of_first() -> None:
     """Who deletes it waits until nothing works on it, and nothing is left beside its segments."""
 
-    async def drive(stage: Stage) -> None:
+    async def drive(stage: CompactorHarness) -> None:
         stage.pause_s = 1.0
         partition = stage.add(1, values=60)
         stage.compactor.start()
@@ -176,7 +176,7 @@ def test_a_log_that_goes_is_let_go_of_first() -> None:
 def test_another_rate_counts_at_once() -> None:
     """What was begun at a crawl is begun again, and that is no failure."""
 
-    async def drive(stage: Stage) -> None:
+    async def drive(stage: CompactorHarness) -> None:
         partition = stage.add(1, values=60)
         stage.compactor.start()
         await asyncio.sleep(50)
@@ -193,7 +193,7 @@ def test_another_rate_counts_at_once() -> None:
 def test_as_many_logs_at_a_time_as_there_are_threads() -> None:
     """The number may change while the node runs, and with it the memory that each pass gets."""
 
-    async def drive(stage: Stage) -> None:
+    async def drive(stage: CompactorHarness) -> None:
         stage.pause_s = 1.0
         for number in range(1, 5):
             stage.add(number, values=60)

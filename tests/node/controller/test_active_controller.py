@@ -54,7 +54,7 @@ class FakeQuorum:
         self.proposed.pop(0)[1](outcome, 0)
 
 
-class Scene:
+class ControllerHarness:
     """A controller of term 4 over three live brokers."""
 
     def __init__(self, image: Image | None = None) -> None:
@@ -86,9 +86,9 @@ def codes(task: asyncio.Task[Answer]) -> list[ErrorCode]:
     return [topic.error_code for topic in reply.topics]
 
 
-def scene(play: Callable[[Scene], Any], image: Image | None = None) -> None:
+def scene(play: Callable[[ControllerHarness], Any], image: Image | None = None) -> None:
     async def main() -> None:
-        stage = Scene(image)
+        stage = ControllerHarness(image)
         await play(stage)
         stage.controller.deactivate()
         await turns()
@@ -99,7 +99,7 @@ def scene(play: Callable[[Scene], Any], image: Image | None = None) -> None:
 def test_an_answer_waits_for_its_commit() -> None:
     """Then it says up to where the metadata log must be applied for its effects to show."""
 
-    async def play(stage: Scene) -> None:
+    async def play(stage: ControllerHarness) -> None:
         task = stage.submit("a")
         await turns()
         assert not task.done()
@@ -116,7 +116,7 @@ def test_an_answer_waits_for_its_commit() -> None:
 def test_decisions_do_not_wait_for_each_other() -> None:
     """All are proposed at once; the second sees what the first decided, and is answered no earlier than that is committed."""
 
-    async def play(stage: Scene) -> None:
+    async def play(stage: ControllerHarness) -> None:
         first, second = stage.submit("a", "b"), stage.submit("b", "c")
         await turns()
         assert len(stage.quorum.proposed) == 2
@@ -134,7 +134,7 @@ def test_a_change_that_does_not_fit_into_the_log_is_refused(monkeypatch: pytest.
     """It leaves nothing behind: the next one is decided as if it had never been."""
     monkeypatch.setattr(active_controller, "COMMAND_BYTES_MAX", 100)
 
-    async def play(stage: Scene) -> None:
+    async def play(stage: ControllerHarness) -> None:
         refused = stage.submit("a" * 200)
         await turns()
         with pytest.raises(ClusterError, match="at most 100 are taken") as error:
@@ -152,7 +152,7 @@ def test_a_change_that_does_not_fit_into_the_log_is_refused(monkeypatch: pytest.
 def test_a_refusal_waits_for_what_it_saw() -> None:
     """A topic exists only if the decision that creates it is committed: the second request is not told so before."""
 
-    async def play(stage: Scene) -> None:
+    async def play(stage: ControllerHarness) -> None:
         first, second = stage.submit("a"), stage.submit("a")
         await turns()
         assert len(stage.quorum.proposed) == 1
@@ -168,7 +168,7 @@ def test_a_refusal_waits_for_what_it_saw() -> None:
 def test_a_request_that_is_refused_as_a_whole_changes_nothing() -> None:
     """It is told so at once."""
 
-    async def play(stage: Scene) -> None:
+    async def play(stage: ControllerHarness) -> None:
         with pytest.raises(ClusterError) as refused:
             await stage.controller.submit(AllocateProducerIds(node_id=1, broker_epoch=99))
         assert refused.value.code is ErrorCode.stale_broker_epoch
@@ -182,7 +182,7 @@ def test_in_doubt_everything_is_dropped(outcome: ProposeOutcome) -> None:
     """One proposal that fails makes all others doubtful: everybody is told to ask again, and the next decision starts from
     what is committed."""
 
-    async def play(stage: Scene) -> None:
+    async def play(stage: ControllerHarness) -> None:
         tasks = [stage.submit("a"), stage.submit("b"), stage.submit("a")]
         await turns()
         stage.quorum.fail(outcome)
@@ -209,7 +209,7 @@ def test_in_doubt_everything_is_dropped(outcome: ProposeOutcome) -> None:
 def test_what_was_committed_after_all_is_seen_after_the_drop() -> None:
     """The first proposal fails, the second gets through: the controller is rebuilt with it."""
 
-    async def play(stage: Scene) -> None:
+    async def play(stage: ControllerHarness) -> None:
         tasks = [stage.submit("a"), stage.submit("b")]
         await turns()
         stage.quorum.fail()
@@ -228,7 +228,7 @@ def test_what_was_committed_after_all_is_seen_after_the_drop() -> None:
 def test_whoever_is_deposed_says_so() -> None:
     """Waiting requests end, and what the quorum tells later of old proposals changes nothing."""
 
-    async def play(stage: Scene) -> None:
+    async def play(stage: ControllerHarness) -> None:
         task = stage.submit("a")
         await turns()
         stage.controller.deactivate()
@@ -252,7 +252,7 @@ def test_so_many_decisions_are_under_way(monkeypatch: pytest.MonkeyPatch) -> Non
     """One more is told to come back later; when one is committed there is room again."""
     monkeypatch.setattr(active_controller, "IN_FLIGHT_MAX", 3)
 
-    async def play(stage: Scene) -> None:
+    async def play(stage: ControllerHarness) -> None:
         tasks = [stage.submit(name) for name in "abcd"]
         await turns()
         with pytest.raises(ClusterError) as refused:
@@ -274,7 +274,7 @@ def test_so_many_decisions_are_under_way(monkeypatch: pytest.MonkeyPatch) -> Non
 def test_time_alone_decides_too() -> None:
     """Brokers that are not heard are fenced after the session timeout, by proposals that nobody asked for."""
 
-    async def play(stage: Scene) -> None:
+    async def play(stage: ControllerHarness) -> None:
         await asyncio.sleep(SESSION_TIMEOUT_S - 0.1)
         while stage.quorum.proposed:
             stage.quorum.commit()
@@ -290,7 +290,7 @@ def test_time_alone_decides_too() -> None:
 def test_what_time_decided_is_proposed_before_leadership_can_be_lost() -> None:
     """The news of another leader waits right behind the timer: the decision has left by then, for the term it was made in."""
 
-    async def play(stage: Scene) -> None:
+    async def play(stage: ControllerHarness) -> None:
         controller: Any = stage.controller._controller
         decide = controller.tick
 
@@ -311,7 +311,7 @@ def test_what_time_decided_is_proposed_before_leadership_can_be_lost() -> None:
 def test_a_process_that_is_gone_is_fenced_without_waiting() -> None:
     """Only that broker, and only while we are the controller."""
 
-    async def play(stage: Scene) -> None:
+    async def play(stage: ControllerHarness) -> None:
         gone = asyncio.create_task(stage.controller.on_process_gone(2))
         await turns()
         stage.quorum.commit()
@@ -332,7 +332,7 @@ def fenced(image: Image) -> list[int]:
 def test_the_parts_of_a_fail_over_are_proposed_one_at_a_time(loses_a_part: bool) -> None:
     """A request is served in between. A part whose commit is in doubt is decided again."""
 
-    async def play(stage: Scene) -> None:
+    async def play(stage: ControllerHarness) -> None:
         gone = asyncio.create_task(stage.controller.on_process_gone(1))
         created = stage.submit("a")
         await turns()
@@ -356,7 +356,7 @@ def test_the_parts_of_a_fail_over_are_proposed_one_at_a_time(loses_a_part: bool)
 def test_only_a_punctual_heartbeat_waits_for_that_of_the_quorum() -> None:
     """A broker that is late, or new to this controller, may refuse clients until it has the answer."""
 
-    async def play(stage: Scene) -> None:
+    async def play(stage: ControllerHarness) -> None:
         heartbeat = BrokerHeartbeat(node_id=1, broker_epoch=1, caught_up=True, want_shutdown=False)
         for pause_s in (0.0, 0.3, 0.6, 0.3):
             await asyncio.sleep(pause_s)
@@ -370,7 +370,7 @@ def test_only_a_punctual_heartbeat_waits_for_that_of_the_quorum() -> None:
 
 
 def test_heartbeats_that_arrived_during_a_short_stall_are_read_before_sessions_end(monkeypatch) -> None:
-    async def play(stage: Scene) -> None:
+    async def play(stage: ControllerHarness) -> None:
         await asyncio.sleep(0.9 * SESSION_TIMEOUT_S)
         now = LoopClock.now
         monkeypatch.setattr(LoopClock, "now", lambda clock: now(clock) + 0.3)

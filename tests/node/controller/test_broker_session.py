@@ -74,7 +74,7 @@ class FakeController:
         return encode_answer(Answer(BrokerHeartbeatReply(fenced=self.fenced, may_shut_down=leave), self.index))
 
 
-class Stage:
+class BrokerSessionHarness:
     """Node 1 is the broker; nodes 2 and 3 are the voters, 2 the controller."""
 
     def __init__(self) -> None:
@@ -105,9 +105,9 @@ class Stage:
         self.in_service += 1
 
 
-def play(script: Callable[[Stage], Awaitable[None]]) -> None:
+def play(script: Callable[[BrokerSessionHarness], Awaitable[None]]) -> None:
     async def main() -> None:
-        stage = Stage()
+        stage = BrokerSessionHarness()
         await script(stage)
         await stage.session.close()
         await stage.network.stop()
@@ -119,7 +119,7 @@ def play(script: Callable[[Stage], Awaitable[None]]) -> None:
 def test_it_registers_and_then_shows_that_it_lives() -> None:
     """Once, and then at its interval; the heartbeat says whether we see ourselves in our image."""
 
-    async def script(stage: Stage) -> None:
+    async def script(stage: BrokerSessionHarness) -> None:
         await asyncio.sleep(3.01)
         asked = stage.controllers[2].asked
         assert isinstance(asked[0], RegisterBroker)
@@ -135,7 +135,7 @@ def test_it_registers_and_then_shows_that_it_lives() -> None:
 def test_it_is_kept_out_until_the_controller_knows_of_its_damage() -> None:
     """It does not say before that it has caught up, so it is not elected with a log that may lack records."""
 
-    async def script(stage: Stage) -> None:
+    async def script(stage: BrokerSessionHarness) -> None:
         stage.is_ready = False
         await asyncio.sleep(1.0)
         heartbeats = stage.controllers[2].heartbeats
@@ -150,7 +150,7 @@ def test_it_is_kept_out_until_the_controller_knows_of_its_damage() -> None:
 def test_it_is_in_a_hurry_while_it_is_kept_out() -> None:
     """Heartbeats come quicker until the controller lets us in, and service begins then."""
 
-    async def script(stage: Stage) -> None:
+    async def script(stage: BrokerSessionHarness) -> None:
         stage.controllers[2].fenced = True
         await asyncio.sleep(1.0)
         assert len(stage.controllers[2].heartbeats) > 10
@@ -165,7 +165,7 @@ def test_it_is_in_a_hurry_while_it_is_kept_out() -> None:
 def test_it_is_not_caught_up_before_it_sees_itself() -> None:
     """The image lacks our registration: what was decided before it, and concerns us, is not applied yet."""
 
-    async def script(stage: Stage) -> None:
+    async def script(stage: BrokerSessionHarness) -> None:
         stage.controllers[2].epoch = 9
         await asyncio.sleep(0.5)
         assert {one.caught_up for one in stage.controllers[2].heartbeats} == {False}
@@ -176,7 +176,7 @@ def test_it_is_not_caught_up_before_it_sees_itself() -> None:
 def test_it_follows_the_controller() -> None:
     """To where a former controller points; registered it is already."""
 
-    async def script(stage: Stage) -> None:
+    async def script(stage: BrokerSessionHarness) -> None:
         await asyncio.sleep(1)
         stage.controllers[2].elsewhere = 3
         stage.cluster.on_leader(3, 2)
@@ -191,7 +191,7 @@ def test_it_follows_the_controller() -> None:
 def test_it_comes_back_after_a_controller_that_fails(fault: str) -> None:
     """Dead, mute or mad: within the session timeout it asks elsewhere, and goes on when somebody answers."""
 
-    async def script(stage: Stage) -> None:
+    async def script(stage: BrokerSessionHarness) -> None:
         await asyncio.sleep(1)
         controller = stage.controllers[2]
         if fault == "dies":
@@ -210,7 +210,7 @@ def test_it_comes_back_after_a_controller_that_fails(fault: str) -> None:
 def test_it_leaves_a_silent_controller_as_soon_as_another_is_elected() -> None:
     """If it waited for the answer until its timeout, the new controller would be about to fence it."""
 
-    async def script(stage: Stage) -> None:
+    async def script(stage: BrokerSessionHarness) -> None:
         await asyncio.sleep(1)
         stage.controllers[2].silent = True
         await asyncio.sleep(0.5)
@@ -228,7 +228,7 @@ def test_it_leaves_a_silent_controller_as_soon_as_another_is_elected() -> None:
 def test_without_a_controller_it_is_not_fresh() -> None:
     """After the session timeout another may lead what we led; nothing is said alone any more."""
 
-    async def script(stage: Stage) -> None:
+    async def script(stage: BrokerSessionHarness) -> None:
         await asyncio.sleep(1)
         for node_id in stage.controllers:
             stage.network.kill(node_id)
@@ -247,7 +247,7 @@ def test_without_a_controller_it_is_not_fresh() -> None:
 def test_it_registers_again_where_its_epoch_is_stale() -> None:
     """Somebody registered our id since, or the registration was lost."""
 
-    async def script(stage: Stage) -> None:
+    async def script(stage: BrokerSessionHarness) -> None:
         await asyncio.sleep(1)
         stage.controllers[2].epoch = 5
         await asyncio.sleep(1)
@@ -260,7 +260,7 @@ def test_it_registers_again_where_its_epoch_is_stale() -> None:
 def test_a_refused_registration_is_tried_again() -> None:
     """At the pace of heartbeats, not in a circle."""
 
-    async def script(stage: Stage) -> None:
+    async def script(stage: BrokerSessionHarness) -> None:
         stage.controllers[2].refusal = (ErrorCode.duplicate_broker_registration, "node 1 lives")
         await asyncio.sleep(3)
         assert 5 < len(stage.controllers[2].asked) < 15
@@ -274,7 +274,7 @@ def test_a_refused_registration_is_tried_again() -> None:
 def test_it_asks_for_leave_before_it_stops() -> None:
     """It says so at once, and waits until its leadership is handed over; no longer than it may."""
 
-    async def script(stage: Stage) -> None:
+    async def script(stage: BrokerSessionHarness) -> None:
         await asyncio.sleep(1)
         loop = asyncio.get_running_loop()
         loop.call_later(0.5, setattr, stage.controllers[2], "leave", True)
@@ -291,7 +291,7 @@ def test_it_asks_for_leave_before_it_stops() -> None:
 def test_nothing_is_confirmed_before_the_image_shows_what_the_controller_knew() -> None:
     """It may have fenced us and let us in again: until our image is as new as its answer, we may believe in an old leader."""
 
-    async def script(stage: Stage) -> None:
+    async def script(stage: BrokerSessionHarness) -> None:
         stage.cluster.publish(Image("test", index=0), ())
         await asyncio.sleep(1)
         assert not stage.session.is_fresh
@@ -303,7 +303,7 @@ def test_nothing_is_confirmed_before_the_image_shows_what_the_controller_knew() 
 
 
 def test_a_broker_whose_image_stands_still_is_outdated_and_stays_fenced() -> None:
-    async def script(stage: Stage) -> None:
+    async def script(stage: BrokerSessionHarness) -> None:
         controller = stage.controllers[2]
         await asyncio.sleep(1)
         controller.fenced = True
@@ -322,7 +322,7 @@ def test_a_broker_whose_image_stands_still_is_outdated_and_stays_fenced() -> Non
 
 
 def test_it_repeats_a_registration_that_has_to_wait() -> None:
-    async def script(stage: Stage) -> None:
+    async def script(stage: BrokerSessionHarness) -> None:
         controller = stage.controllers[2]
         controller.epoch = NOT_YET
         await asyncio.sleep(1.0)

@@ -22,7 +22,7 @@ REPLY = AllocateProducerIdsReply(first=3000, count=1000)
 VOTERS = [1, 2, 3]
 
 
-class Stage:
+class ControllerClientHarness:
     """Nodes 1 to 3 are voters; node 1 asks. `controllers` answers for each node that serves."""
 
     def __init__(self) -> None:
@@ -39,9 +39,9 @@ class Stage:
         self.network.peers(node_id).serve_call(METHOD, on_call)
 
 
-def stage(play: Callable[[Stage], Awaitable[None]]) -> None:
+def stage(play: Callable[[ControllerClientHarness], Awaitable[None]]) -> None:
     async def main() -> None:
-        made = Stage()
+        made = ControllerClientHarness()
         await play(made)
         await made.network.stop()
 
@@ -59,7 +59,7 @@ def not_here(hint: int) -> Callable[[Request], bytes]:
 def test_the_quorums_leader_is_asked_first() -> None:
     """That is the active controller, nearly always."""
 
-    async def play(made: Stage) -> None:
+    async def play(made: ControllerClientHarness) -> None:
         made.serve(2, not_here(3))
         made.serve(3, answered())
         made.cluster.on_leader(3, 1)
@@ -72,7 +72,7 @@ def test_the_quorums_leader_is_asked_first() -> None:
 def test_a_hint_is_followed() -> None:
     """Where the quorum tells nothing, any voter points on; one that is gone or talks nonsense is left for another."""
 
-    async def play(made: Stage) -> None:
+    async def play(made: ControllerClientHarness) -> None:
         made.serve(2, not_here(3))
         made.serve(3, answered())
         assert await made.client.request(REQUEST, timeout_s=5) == REPLY
@@ -91,7 +91,7 @@ def test_a_hint_is_followed() -> None:
 def test_a_refusal_is_no_reason_to_ask_again() -> None:
     """It comes from the controller, and is the answer."""
 
-    async def play(made: Stage) -> None:
+    async def play(made: ControllerClientHarness) -> None:
         made.serve(2, lambda _request: encode_refusal(ErrorCode.policy_violation, "no"))
         made.cluster.on_leader(2, 1)
         with pytest.raises(ClusterError, match="no") as refused:
@@ -104,7 +104,7 @@ def test_a_refusal_is_no_reason_to_ask_again() -> None:
 def test_without_a_controller_the_time_runs_out() -> None:
     """No sooner and not much later; a change of leader is tried at once."""
 
-    async def play(made: Stage) -> None:
+    async def play(made: ControllerClientHarness) -> None:
         for node in (2, 3):
             made.serve(node, not_here(-1))
         loop = asyncio.get_running_loop()
@@ -121,7 +121,7 @@ def test_without_a_controller_the_time_runs_out() -> None:
 def test_a_reply_waits_for_our_own_image() -> None:
     """Whoever was told of a new topic finds it here; where the image lags for long the reply comes all the same."""
 
-    async def play(made: Stage) -> None:
+    async def play(made: ControllerClientHarness) -> None:
         made.serve(2, answered(index=5))
         made.cluster.on_leader(2, 1)
         asking = asyncio.create_task(made.client.request(REQUEST, timeout_s=5))
@@ -138,7 +138,7 @@ def test_a_reply_waits_for_our_own_image() -> None:
 def test_the_controller_on_this_node_is_asked_directly() -> None:
     """No message crosses; where it is none, others are asked."""
 
-    async def play(made: Stage) -> None:
+    async def play(made: ControllerClientHarness) -> None:
         async def submit(_request: Request) -> Answer:
             return Answer(REPLY, 0)
 

@@ -44,7 +44,7 @@ class Voter:
         return len(self._publisher._queues)
 
 
-class Stage:
+class MetadataStreamHarness:
     """Voters 1 and 2, and node 9, which observes."""
 
     def __init__(self) -> None:
@@ -67,9 +67,9 @@ class Stage:
         return self.machine.image == self.voters[2].machine.image
 
 
-def play(script: Callable[[Stage], Awaitable[None]]) -> None:
+def play(script: Callable[[MetadataStreamHarness], Awaitable[None]]) -> None:
     async def main() -> None:
-        stage = Stage()
+        stage = MetadataStreamHarness()
         await script(stage)
         await stage.observer.close()
         await stage.network.stop()
@@ -80,7 +80,7 @@ def play(script: Callable[[Stage], Awaitable[None]]) -> None:
 def test_a_snapshot_first_then_each_change() -> None:
     """What was before it came comes whole, what is after one by one, in order."""
 
-    async def script(stage: Stage) -> None:
+    async def script(stage: MetadataStreamHarness) -> None:
         stage.apply(broker_record(1, 1))
         stage.apply(broker_record(2, 2))
         stage.observer.start()
@@ -98,7 +98,7 @@ def test_a_snapshot_first_then_each_change() -> None:
 def test_a_voter_that_dies_is_left_for_another() -> None:
     """What was missed comes with the next one's snapshot; nothing is applied twice."""
 
-    async def script(stage: Stage) -> None:
+    async def script(stage: MetadataStreamHarness) -> None:
         stage.observer.start()
         await turns()
         stage.apply(broker_record(1, 1))
@@ -116,7 +116,7 @@ def test_a_voter_that_dies_is_left_for_another() -> None:
 
 
 def test_after_a_change_to_a_named_voter_the_next_one_is_another() -> None:
-    async def script(stage: Stage) -> None:
+    async def script(stage: MetadataStreamHarness) -> None:
         stage.voters[3] = Voter(stage.network, 3)
         stage.addresses.on_voters((1, 2, 3), {3: "h:3"})
         stage.observer.start()
@@ -132,7 +132,7 @@ def test_after_a_change_to_a_named_voter_the_next_one_is_another() -> None:
 def test_a_silent_voter_is_given_up() -> None:
     """A sign of life comes at least every second: without any for three, another voter is asked."""
 
-    async def script(stage: Stage) -> None:
+    async def script(stage: MetadataStreamHarness) -> None:
         stage.observer.start()
         await asyncio.sleep(30)
         watched = next(node_id for node_id, voter in stage.voters.items() if voter.observers)
@@ -147,7 +147,7 @@ def test_a_silent_voter_is_given_up() -> None:
 def test_a_voter_without_entries_is_followed() -> None:
     """Its signs of life have the index 0, as the addresses of voters have."""
 
-    async def script(stage: Stage) -> None:
+    async def script(stage: MetadataStreamHarness) -> None:
         stage.observer.start()
         await asyncio.sleep(0.5)
         watched = next(node_id for node_id, voter in stage.voters.items() if voter.observers)
@@ -161,7 +161,7 @@ def test_a_voter_without_entries_is_followed() -> None:
 def test_a_voter_that_is_behind_does_not_take_us_back() -> None:
     """It is left for one that knows more."""
 
-    async def script(stage: Stage) -> None:
+    async def script(stage: MetadataStreamHarness) -> None:
         stage.apply(broker_record(1, 1))
         stage.observer.start()
         await turns()
@@ -181,7 +181,7 @@ def test_an_observer_that_does_not_keep_up_begins_again(monkeypatch: pytest.Monk
     """What waits for it is bounded: then the stream ends, and it comes back for a snapshot."""
     monkeypatch.setattr(metadata_stream, "QUEUED_CHANGES_MAX", 5)
 
-    async def script(stage: Stage) -> None:
+    async def script(stage: MetadataStreamHarness) -> None:
         stage.observer.start()
         await turns()
         for number in range(1, 20):
@@ -205,7 +205,7 @@ def update(**fields) -> bytes:
 def test_what_is_no_metadata_is_not_taken(message: bytes) -> None:
     """The stream is left, the node goes on, and a sound voter is found."""
 
-    async def script(stage: Stage) -> None:
+    async def script(stage: MetadataStreamHarness) -> None:
         async def babble(stream: PeerStream) -> None:
             await stream.send([message])
             await stream.receive()
@@ -224,7 +224,7 @@ def test_what_is_no_metadata_is_not_taken(message: bytes) -> None:
 def test_a_corrupt_log_stops_the_node(message: bytes) -> None:
     """Records that this version cannot read must not be passed over: what it would serve by is not what was decided."""
 
-    async def script(stage: Stage) -> None:
+    async def script(stage: MetadataStreamHarness) -> None:
         async def babble(stream: PeerStream) -> None:
             await stream.send([message])
             await stream.receive()
@@ -241,7 +241,7 @@ def test_a_corrupt_log_stops_the_node(message: bytes) -> None:
 def test_observers_learn_where_the_voters_are() -> None:
     """Those that come later, too. Their image does not change by it."""
 
-    async def script(stage: Stage) -> None:
+    async def script(stage: MetadataStreamHarness) -> None:
         stage.apply(broker_record(1, 1))
         stage.voters[1].addresses.on_voters((1, 2, 3), {3: "h:3"})
         stage.voters[2].addresses.on_voters((1, 2, 3), {3: "h:3"})
@@ -272,7 +272,7 @@ def test_the_next_voter_sends_only_what_was_missed(
     """It sends a snapshot if it has not kept these changes, or if it may run an older version."""
     monkeypatch.setattr(metadata_stream, "RECENT_RECORDS_MAX", 3)
 
-    async def script(stage: Stage) -> None:
+    async def script(stage: MetadataStreamHarness) -> None:
         if not is_served:
             del stage.network.find(2)._services[RESUME]
         stage.apply(LevelRecord(level))

@@ -18,7 +18,7 @@ class FakeSession:
     services: int = 1
 
 
-class Stage:
+class ReadinessHarness:
     """Node 3, and what it sees."""
 
     def __init__(self, *partitions: PartitionState) -> None:
@@ -39,7 +39,7 @@ BEHIND = state((1, 2, 3), (1, 2))
 
 def test_a_young_cluster_without_partitions_is_ready() -> None:
     """Nobody waits for what does not exist."""
-    assert Stage().lack() == ""
+    assert ReadinessHarness().lack() == ""
 
 
 @pytest.mark.parametrize(
@@ -52,7 +52,7 @@ def test_a_young_cluster_without_partitions_is_ready() -> None:
 )
 def test_a_node_outside_the_cluster_is_not_ready(trouble: FakeSession, words: str) -> None:
     """Nor one that was in it, and has lost the quorum."""
-    stage = Stage(WHOLE)
+    stage = ReadinessHarness(WHOLE)
     assert stage.lack() == ""
     stage.readiness = Readiness(3, trouble, lambda: stage.image)  # type: ignore[arg-type]
     assert words in stage.lack()
@@ -61,7 +61,7 @@ def test_a_node_outside_the_cluster_is_not_ready(trouble: FakeSession, words: st
 def test_a_node_is_ready_when_all_its_replicas_are_in_sync() -> None:
     """Stopping another node before would leave partitions with one replica."""
     other = replace(BEHIND, partition=1)
-    stage = Stage(BEHIND, other, replace(WHOLE, partition=2))
+    stage = ReadinessHarness(BEHIND, other, replace(WHOLE, partition=2))
     assert stage.lack() == "catching up: 2 replicas here are not in sync yet, events-1 among them"
     stage.show(BEHIND, replace(WHOLE, partition=1))
     assert stage.lack() == "catching up: 1 replica here is not in sync yet, events-0 among them"
@@ -73,7 +73,7 @@ def test_a_node_is_ready_when_all_its_replicas_are_in_sync() -> None:
 
 def test_a_node_stays_ready_when_a_replica_falls_behind() -> None:
     """A busy node keeps its clients. After it was shut out it has to catch up again."""
-    stage = Stage(WHOLE)
+    stage = ReadinessHarness(WHOLE)
     assert stage.lack() == ""
     stage.show(BEHIND)
     assert stage.lack() == ""
@@ -91,10 +91,10 @@ def test_a_node_stays_ready_when_a_replica_falls_behind() -> None:
 )
 def test_nodes_do_not_wait_for_each_other(waits_for_others: PartitionState) -> None:
     """Without a leader nothing can be copied, and a reassignment takes its time."""
-    assert Stage(waits_for_others).lack() == ""
+    assert ReadinessHarness(waits_for_others).lack() == ""
 
 
 def test_the_topic_of_a_tenant_is_not_named() -> None:
-    stage = Stage(BEHIND)
+    stage = ReadinessHarness(BEHIND)
     stage.image = replace(stage.image, access=replace(stage.image.access, tenants=Map({"shop": Map({"prefix": "ev"})})))
     assert stage.lack() == "catching up: 1 replica here is not in sync yet"

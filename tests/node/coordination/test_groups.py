@@ -55,7 +55,7 @@ class InlineWorker:
         pass
 
 
-class Stage:
+class GroupCoordinatorHarness:
     """Node 1, which leads both partitions of the offsets topic; node 2 follows, and has what `follow` says."""
 
     def __init__(self) -> None:
@@ -185,11 +185,11 @@ def _request(waiter: Waiter, version: int, message: Any) -> Request:
     return Request(waiter, version, message, "client", "/10.0.0.1")
 
 
-def staged(scene: Callable[[Stage], Coroutine[Any, Any, None]]) -> None:
+def staged(scene: Callable[[GroupCoordinatorHarness], Coroutine[Any, Any, None]]) -> None:
     """The scene on a node that has loaded its shards."""
 
     async def play() -> None:
-        stage = Stage()
+        stage = GroupCoordinatorHarness()
         stage.show()
         await turns()
         await scene(stage)
@@ -207,7 +207,7 @@ async def told(answer: Answer) -> str | Body:
     return outcome.code.name if isinstance(outcome, ClusterError) else outcome
 
 
-async def fetched(stage: Stage, group: str = GROUP) -> int | str:
+async def fetched(stage: GroupCoordinatorHarness, group: str = GROUP) -> int | str:
     """The committed offset, or why there is none."""
     body = await told(stage.fetch(group))
     if isinstance(body, str):
@@ -222,7 +222,7 @@ COMMITTED = {"topics": [{"name": "t", "partitions": [{"partition_index": 0, "err
 
 
 def test_a_commit_is_answered_once_the_follower_has_it() -> None:
-    async def scene(stage: Stage) -> None:
+    async def scene(stage: GroupCoordinatorHarness) -> None:
         answer = stage.commit(5)
         assert await told(answer) == "waits"
         await stage.follow()
@@ -233,7 +233,7 @@ def test_a_commit_is_answered_once_the_follower_has_it() -> None:
 
 
 def test_who_reads_what_is_not_committed_yet_waits_for_it() -> None:
-    async def scene(stage: Stage) -> None:
+    async def scene(stage: GroupCoordinatorHarness) -> None:
         assert await fetched(stage) == -1
         stage.commit(5)
         answer = stage.fetch()
@@ -245,7 +245,7 @@ def test_who_reads_what_is_not_committed_yet_waits_for_it() -> None:
 
 
 def test_a_refusal_waits_for_what_it_saw() -> None:
-    async def scene(stage: Stage) -> None:
+    async def scene(stage: GroupCoordinatorHarness) -> None:
         stage.commit(5)
         stage.coordinator.submit(GROUP, lambda shard, waiter: shard.delete_group(GROUP, waiter))
         refusal = stage.coordinator.submit(GROUP, lambda shard, waiter: shard.delete_group(GROUP, waiter))
@@ -257,7 +257,7 @@ def test_a_refusal_waits_for_what_it_saw() -> None:
 
 
 def test_what_is_not_committed_in_time_is_in_doubt() -> None:
-    async def scene(stage: Stage) -> None:
+    async def scene(stage: GroupCoordinatorHarness) -> None:
         answer = stage.commit(5)
         await asyncio.sleep(4.9)
         assert await told(answer) == "waits"
@@ -273,7 +273,7 @@ def test_what_is_not_committed_in_time_is_in_doubt() -> None:
 
 
 def test_a_group_is_refused_while_its_shard_is_loaded_and_has_all_after_it() -> None:
-    async def scene(stage: Stage) -> None:
+    async def scene(stage: GroupCoordinatorHarness) -> None:
         stage.commit(5)
         await stage.follow()
         stage.show(leader=2)
@@ -289,7 +289,7 @@ def test_a_group_is_refused_while_its_shard_is_loaded_and_has_all_after_it() -> 
 def test_a_new_coordinator_reads_what_is_above_the_high_watermark() -> None:
     """A follower hears later of the high watermark than the client of its offset: the record may be committed already."""
 
-    async def scene(stage: Stage) -> None:
+    async def scene(stage: GroupCoordinatorHarness) -> None:
         stage.commit(5)
         await stage.follow()
         stage.commit(6)
@@ -305,7 +305,7 @@ def test_a_new_coordinator_reads_what_is_above_the_high_watermark() -> None:
 
 
 def test_everybody_who_waits_is_told_when_the_leadership_is_lost() -> None:
-    async def scene(stage: Stage) -> None:
+    async def scene(stage: GroupCoordinatorHarness) -> None:
         first = stage.join()
         await stage.follow()
         member_id = cast(Body, await told(first))["member_id"]
@@ -320,7 +320,7 @@ def test_everybody_who_waits_is_told_when_the_leadership_is_lost() -> None:
 
 
 def test_everybody_who_waits_is_told_when_the_node_stops() -> None:
-    async def scene(stage: Stage) -> None:
+    async def scene(stage: GroupCoordinatorHarness) -> None:
         commit = stage.commit(5)
         stage.coordinator.close()
         assert await told(commit) == "not_coordinator"
@@ -330,7 +330,7 @@ def test_everybody_who_waits_is_told_when_the_node_stops() -> None:
 
 
 def test_a_leader_that_leads_on_in_another_epoch_forgets_nobody() -> None:
-    async def scene(stage: Stage) -> None:
+    async def scene(stage: GroupCoordinatorHarness) -> None:
         answer = stage.commit(5)
         stage.show(leader=1)
         assert await told(answer) == "waits"
@@ -343,7 +343,7 @@ def test_a_leader_that_leads_on_in_another_epoch_forgets_nobody() -> None:
 def test_a_decision_that_cannot_be_logged_is_forgotten(monkeypatch: pytest.MonkeyPatch) -> None:
     """In doubt, drop and reload: what was decided before the failed append is in the state, and may not stay."""
 
-    async def scene(stage: Stage) -> None:
+    async def scene(stage: GroupCoordinatorHarness) -> None:
         stage.commit(5)
         await stage.follow()
         waiting = stage.commit(6)
@@ -367,7 +367,7 @@ def _refuse_append(*_: Any, **__: Any) -> None:
 
 
 def test_a_shard_that_failed_by_a_bug_is_loaded_anew() -> None:
-    async def scene(stage: Stage) -> None:
+    async def scene(stage: GroupCoordinatorHarness) -> None:
         stage.commit(5)
         await stage.follow()
 
@@ -384,7 +384,7 @@ def test_a_shard_that_failed_by_a_bug_is_loaded_anew() -> None:
 
 
 def test_a_log_that_cannot_be_replayed_is_refused_and_the_others_are_served(caplog: pytest.LogCaptureFixture) -> None:
-    async def scene(stage: Stage) -> None:
+    async def scene(stage: GroupCoordinatorHarness) -> None:
         (batch,) = batches_of([LogRecord(b"\0\1\xff", b"")], wall_ms=0, bytes_max=1 << 20)
         inspect_and_append(stage.partition(), batch, acks=-1, now=0.0, wall_ms=0)
         stage.show(leader=2)
@@ -398,7 +398,7 @@ def test_a_log_that_cannot_be_replayed_is_refused_and_the_others_are_served(capl
 
 
 def test_the_shard_that_is_asked_for_is_loaded_first() -> None:
-    async def scene(stage: Stage) -> None:
+    async def scene(stage: GroupCoordinatorHarness) -> None:
         for group in (OTHER, GROUP):  # in partitions 0 and 1
             for offset in range(3):
                 stage.commit(offset, group)
@@ -420,7 +420,7 @@ def test_the_shard_that_is_asked_for_is_loaded_first() -> None:
 
 
 def test_nothing_is_decided_while_too_few_replicas_are_in_sync() -> None:
-    async def scene(stage: Stage) -> None:
+    async def scene(stage: GroupCoordinatorHarness) -> None:
         stage.commit(5)
         await stage.follow()
         stage.show(isr=(1,), same_epoch=True)
@@ -435,7 +435,7 @@ def test_nothing_is_decided_while_too_few_replicas_are_in_sync() -> None:
 
 
 def test_a_deposed_leader_that_does_not_know_it_tells_no_old_offsets() -> None:
-    async def scene(stage: Stage) -> None:
+    async def scene(stage: GroupCoordinatorHarness) -> None:
         stage.is_fresh = False
         answer = stage.fetch()
         assert await told(answer) == "waits"
@@ -448,7 +448,7 @@ def test_a_deposed_leader_that_does_not_know_it_tells_no_old_offsets() -> None:
 def test_who_asks_for_offsets_waits_until_the_leader_is_sure_of_itself() -> None:
     """librdkafka asks once, and reads nothing ever after a refusal (its issue 5586)."""
 
-    async def scene(stage: Stage) -> None:
+    async def scene(stage: GroupCoordinatorHarness) -> None:
         stage.is_fresh = False
         waiting = stage.fetch()
         assert await told(waiting) == "waits"
@@ -465,7 +465,7 @@ def test_who_asks_for_offsets_waits_until_the_leader_is_sure_of_itself() -> None
 
 
 def test_a_record_that_no_batch_may_hold_costs_the_shard_and_is_not_retried(monkeypatch: pytest.MonkeyPatch) -> None:
-    async def scene(stage: Stage) -> None:
+    async def scene(stage: GroupCoordinatorHarness) -> None:
         def too_large(shard: GroupShard, waiter: Waiter) -> Result:
             return Result((LogRecord(b"\0\2\0\1x", bytes(2 << 20)),))
 
@@ -479,7 +479,7 @@ def test_a_record_that_no_batch_may_hold_costs_the_shard_and_is_not_retried(monk
 def test_only_so_many_may_wait(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("quorumlog.node.coordination.replies.WAITING_MAX", 2)
 
-    async def scene(stage: Stage) -> None:
+    async def scene(stage: GroupCoordinatorHarness) -> None:
         answers = [stage.commit(offset) for offset in range(3)]
         assert [await told(answer) for answer in answers] == ["waits", "waits", "coordinator_not_available"]
         await stage.follow()
@@ -496,7 +496,7 @@ def test_only_so_many_may_wait(monkeypatch: pytest.MonkeyPatch) -> None:
 def test_nobody_is_thrown_out_for_the_time_in_which_nothing_could_be_logged(comes_back: str) -> None:
     """Heartbeats were refused for longer than a session lasts, and so was every other sign of life. In Apache Kafka they pass."""
 
-    async def scene(stage: Stage) -> None:
+    async def scene(stage: GroupCoordinatorHarness) -> None:
         joined = stage.beat(0)
         await stage.follow()
         epoch = cast(Body, await told(joined))["member_epoch"]
@@ -520,7 +520,7 @@ def test_nobody_is_thrown_out_for_the_time_in_which_nothing_could_be_logged(come
 def test_a_heartbeat_that_would_change_the_group_costs_no_shard_while_nothing_can_be_logged() -> None:
     """Of a classic member in a group of KIP-848 that another has left. The shard goes on telling offsets."""
 
-    async def scene(stage: Stage) -> None:
+    async def scene(stage: GroupCoordinatorHarness) -> None:
         stage.beat(0)
         stage.beat(0, "n")
         joined = stage.join("c")  # as a classic member
@@ -541,7 +541,7 @@ def test_a_heartbeat_that_would_change_the_group_costs_no_shard_while_nothing_ca
 
 
 def test_a_member_that_is_silent_leaves_by_time_alone() -> None:
-    async def scene(stage: Stage) -> None:
+    async def scene(stage: GroupCoordinatorHarness) -> None:
         first = stage.join()
         await stage.follow()
         assert cast(Body, await told(first))["generation_id"] == 1
@@ -560,7 +560,7 @@ def _groups(shard: GroupShard, waiter: Waiter) -> Result:
 
 
 def test_offsets_of_a_deleted_topic_go_also_when_nothing_could_be_logged_at_that_time() -> None:
-    async def scene(stage: Stage) -> None:
+    async def scene(stage: GroupCoordinatorHarness) -> None:
         stage.commit(5)
         await stage.follow()
         stage.show(isr=(1,), same_epoch=True)
@@ -617,7 +617,7 @@ def test_no_batch_is_made_of_nothing() -> None:
 
 
 def test_a_shard_is_loaded_from_a_cold_disk_by_another_thread() -> None:
-    async def scene(stage: Stage) -> None:
+    async def scene(stage: GroupCoordinatorHarness) -> None:
         stage.commit(5)
         await stage.follow()
         stage.show(leader=2)

@@ -36,7 +36,7 @@ PRODUCER = Producer(7, 3)
 OK, BUSY = ErrorCode.none, ErrorCode.concurrent_transactions
 
 
-class Stage:
+class VerifierHarness:
     """Node 1 asks node 2, which answers each question with the next of `answers`."""
 
     def __init__(self, *answers: Any) -> None:
@@ -69,7 +69,7 @@ def test_what_comes_meanwhile_waits_for_the_same_answer() -> None:
     """One question for a turn of the loop; another guard is another question, for what was said before proves nothing of it."""
 
     async def story() -> None:
-        stage, guard, later = Stage([OK, ErrorCode.transaction_abortable], [OK]), Guard(), Guard()
+        stage, guard, later = VerifierHarness([OK, ErrorCode.transaction_abortable], [OK]), Guard(), Guard()
         stage.gate.clear()
         order: list[str] = []
         verdicts = [stage.ask(TP, guard), stage.ask(OTHER, guard)]
@@ -115,7 +115,7 @@ def test_the_coordinator_waits_for_the_end_of_the_last_transaction_where_the_nex
 
 def test_a_coordinator_that_cannot_be_asked_is_tried_again_later() -> None:
     async def story() -> None:
-        stage = Stage(PeerGone("gone"), [OK])
+        stage = VerifierHarness(PeerGone("gone"), [OK])
         guard = Guard()
         assert await stage.ask(TP, guard) is ErrorCode.network_exception
         assert await stage.ask(TP, guard) is OK

@@ -17,7 +17,7 @@ from quorumlog.wire.acls import Operation, ResourceType
 from quorumlog.wire.codec import decode_request, encode_request
 from quorumlog.wire.errors import ErrorCode
 from tests.fakes.virtual_time import InlineWorker, LoopClock, run
-from tests.node.handlers.stage import Stage
+from tests.node.handlers.stage import NodeHarness
 from tests.node.handlers.test_permissions import acl_for, permit
 from tests.node.kafka.test_authentication import ALTER_CREDENTIALS, RIGHT, SETTINGS, SHA_256, WRONG, Dialogue
 
@@ -99,7 +99,7 @@ def test_a_node_writes_what_its_clients_do(tmp_path: Path) -> None:
     path = tmp_path / "audit.log"
 
     async def main() -> None:
-        stage = Stage(**SETTINGS | {"authorization": "acl", "audit_log_file": str(path)})
+        stage = NodeHarness(**SETTINGS | {"authorization": "acl", "audit_log_file": str(path)})
         await stage.start()
         password = salted(SHA_256, "right", salt=b"s", iterations=4096)
         credential = {"name": "alice", "mechanism": 1, "iterations": 4096, "salt": b"s", "salted_password": password}
@@ -133,7 +133,7 @@ def test_changes_and_denials_by_the_apis_of_ordinary_clients(tmp_path: Path) -> 
     path, admin = tmp_path / "audit.log", Client("10.0.0.9", principal=Principal("admin"))
 
     async def main() -> None:
-        stage = Stage(authorization="acl", super_users="User:admin", audit_log_file=str(path))
+        stage = NodeHarness(authorization="acl", super_users="User:admin", audit_log_file=str(path))
         await stage.start()
         permit(stage, [acl_for(Operation.DESCRIBE, ResourceType.TOPIC)])
         for client in (ALICE, admin):

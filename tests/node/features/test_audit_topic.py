@@ -19,14 +19,14 @@ from quorumlog.wire.batches import iterate_headers
 from quorumlog.wire.ids import TopicPartition
 from quorumlog.wire.records.record import keys_and_values
 from tests.fakes.virtual_time import LoopClock, run
-from tests.node.handlers.stage import Stage
+from tests.node.handlers.stage import NodeHarness
 
 CREATE_TOPICS = 19
 ALICE = Client("10.0.0.1", "EXTERNAL", Principal("alice"))
 SETTINGS = {"authorization": "acl", "audit_topic": "audit", "num_partitions": "1", "default_replication_factor": "1"}
 
 
-def events(stage: Stage) -> list[dict[str, Any]]:
+def events(stage: NodeHarness) -> list[dict[str, Any]]:
     """All that is in the topic's only partition."""
     partition = stage.node.replicas.partitions[TopicPartition("audit", 0)]
     log = b"".join(map(bytes, partition.reader.read(0, max_bytes=1 << 20).buffers))
@@ -41,7 +41,7 @@ def test_events_reach_the_topic_and_cause_no_others() -> None:
     """Nobody has created the topic. Its creation and the writes to it are no events, however long the node runs."""
 
     async def main() -> None:
-        stage = Stage(**SETTINGS)
+        stage = NodeHarness(**SETTINGS)
         await stage.start()
         for name in ("a", "b"):
             stage.node.audit.denied(ALICE, Operation.WRITE, ResourceType.TOPIC, name)
@@ -60,7 +60,7 @@ def test_a_clean_stop_loses_no_event(monkeypatch: pytest.MonkeyPatch) -> None:
     """Clients go on while the node hands over. Repeated events are counted until the end of a round, which comes early here."""
 
     async def main() -> None:
-        stage = Stage(**SETTINGS)
+        stage = NodeHarness(**SETTINGS)
         await stage.start()
         node = stage.node
         for _ in range(3):
@@ -82,7 +82,7 @@ def test_a_clean_stop_loses_no_event(monkeypatch: pytest.MonkeyPatch) -> None:
 class Link:
     """From node 2 to the node of the stage, which leads the partition."""
 
-    def __init__(self, stage: Stage) -> None:
+    def __init__(self, stage: NodeHarness) -> None:
         self.is_cut = True
         self._stage = stage
 
@@ -102,7 +102,7 @@ def test_a_flood_is_bounded_while_the_leader_does_not_answer(monkeypatch: pytest
     monkeypatch.setattr(audit_topic, "BATCH_BYTES_MAX", 3_000)
 
     async def main() -> None:
-        stage = Stage(**SETTINGS)
+        stage = NodeHarness(**SETTINGS)
         await stage.start()
         node, link = stage.node, Link(stage)
         forwarder = forwarding.Forwarder(2, node.leading, link)
@@ -127,7 +127,7 @@ def test_what_the_topic_refuses_is_dropped_and_the_rest_goes_on() -> None:
     """A record that is larger than the topic allows."""
 
     async def main() -> None:
-        stage = Stage(**SETTINGS | {"message_max_bytes": "2000"})
+        stage = NodeHarness(**SETTINGS | {"message_max_bytes": "2000"})
         await stage.start()
         for line in (b'{"large": "%s"}\n' % (b"x" * 100_000), b'{"small": 1}\n'):
             stage.node.feature(Auditing).topic.add(line)

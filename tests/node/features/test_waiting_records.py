@@ -12,7 +12,7 @@ from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.reports import WAITING_COUNTS, WAITING_RECORDS
 from tests.fakes.virtual_time import run
 from tests.node.asking import reported
-from tests.node.handlers.stage import Stage
+from tests.node.handlers.stage import NodeHarness
 
 ALICE, ROOT = (Client("10.0.0.1", "EXTERNAL", Principal(name)) for name in ("alice", "root"))
 STATE, WAITING = WAITING_COUNTS.name, WAITING_RECORDS.name
@@ -32,7 +32,7 @@ def waiting_records(services, client, topic, names):
 
 def test_records_need_the_permission_to_read_and_a_valid_query() -> None:
     async def main() -> None:
-        stage = Stage(authorization="acl", super_users="User:root")
+        stage = NodeHarness(authorization="acl", super_users="User:root")
         await stage.start()
         topic = NewTopic("t", 1, 1, configs=(ConfigEntry("quorumlog.delay.enable", "true"),))
         await stage.node.controller_client.request(CreateTopics((topic,)), timeout_s=5.0)

@@ -32,7 +32,7 @@ class Quorum(QuorumOnLoop):
         self.begin(copy_context())
 
 
-class Stage:
+class NodeHarness:
     """Made and closed by a test."""
 
     def __init__(self, object_store=None, **more_settings: str) -> None:

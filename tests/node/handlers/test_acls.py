@@ -8,7 +8,7 @@ from quorumlog.metadata.access import acls
 from quorumlog.wire.acls import Operation, PatternType, Permission, ResourceType
 from quorumlog.wire.errors import ErrorCode
 from tests.fakes.virtual_time import run
-from tests.node.handlers.stage import Stage
+from tests.node.handlers.stage import NodeHarness
 from tests.node.handlers.test_all_apis import prepared
 from tests.node.handlers.test_permissions import ALICE, guarded_stage
 
@@ -40,7 +40,7 @@ def selecting(name: str | None, pattern: PatternType = PatternType.ANY) -> dict[
     }
 
 
-async def names(stage: Stage, wanted: dict[str, Any]) -> list[tuple[str, int]]:
+async def names(stage: NodeHarness, wanted: dict[str, Any]) -> list[tuple[str, int]]:
     """The resources that a filter selects, each with the number of its ACLs."""
     found = await stage.ask(DESCRIBE, 3, wanted)
     return [(one["resource_name"], len(one["acls"])) for one in found["resources"]]
@@ -78,7 +78,7 @@ def test_a_name_selects_what_applies_to_it() -> None:
     """With MATCH also the rules for its prefixes and for all topics; they can be prepared before they are enforced."""
 
     async def main() -> None:
-        stage = Stage()
+        stage = NodeHarness()
         await stage.start()
         wanted = [creation("orders"), creation("ord", pattern=PatternType.PREFIXED), creation("*"), creation("other")]
         await stage.ask(CREATE, 3, {"creations": wanted})
@@ -94,7 +94,7 @@ def test_too_many_are_not_deleted_at_once(monkeypatch: pytest.MonkeyPatch) -> No
     monkeypatch.setattr(acls, "DELETED_AT_ONCE_MAX", 2)
 
     async def main() -> None:
-        stage = Stage()
+        stage = NodeHarness()
         await stage.start()
         await stage.ask(CREATE, 3, {"creations": [creation(name) for name in "abc"]})
         answer = await stage.ask(DELETE, 3, {"filters": [selecting(None)]})

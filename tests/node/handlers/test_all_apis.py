@@ -11,7 +11,7 @@ from quorumlog.wire.errors import ErrorCode
 from tests.fakes.virtual_time import run
 from tests.node.complete import missing_fields
 from tests.node.handlers.requests_of_all import REQUESTS, Fact
-from tests.node.handlers.stage import Stage
+from tests.node.handlers.stage import NodeHarness
 
 OFFSET_COMMIT, FIND_COORDINATOR, JOIN_GROUP, CREATE_TOPICS, INIT_PRODUCER_ID = 8, 10, 11, 19, 22
 GROUP, TRANSACTION = 0, 1
@@ -48,12 +48,12 @@ def codes_in(body: Any) -> set[int]:
     return set().union(*map(codes_in, body)) if isinstance(body, list | tuple) else set()
 
 
-async def create(stage: Stage, topic: str) -> None:
+async def create(stage: NodeHarness, topic: str) -> None:
     wanted = {"name": topic, "num_partitions": 1, "replication_factor": 1}
     await stage.ask(CREATE_TOPICS, 7, {"topics": [wanted], "timeout_ms": 1_000})
 
 
-async def prepared(stage: Stage) -> dict[Fact, Any]:
+async def prepared(stage: NodeHarness) -> dict[Fact, Any]:
     """A topic, coordinators that have loaded their shards, and a committed offset."""
     await stage.start()
     await create(stage, "t")
@@ -88,7 +88,7 @@ def test_no_response_lacks_a_field() -> None:
     problems: list[str] = []
 
     async def main() -> None:
-        stage = Stage()
+        stage = NodeHarness()
         facts = await prepared(stage)
         for version in range(max(api.versions[-1] for api in API_TABLE.values()) + 1):
             facts |= {Fact.VERSION: f"v{version}", Fact.NEW: f"new-{version}"}
@@ -102,7 +102,7 @@ def test_no_response_lacks_a_field() -> None:
     assert problems == []
 
 
-async def problems_of(stage: Stage, key: int, version: int, facts: dict[Fact, Any]) -> list[str]:
+async def problems_of(stage: NodeHarness, key: int, version: int, facts: dict[Fact, Any]) -> list[str]:
     agreed = await ordinary(stage.ask, key, version, facts)
     refused = await stage.ask(key, version, filled(REQUESTS[key][1], facts))
     for body in (agreed, refused):

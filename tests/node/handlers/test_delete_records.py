@@ -11,10 +11,12 @@ from quorumlog.node.handlers.shared import timeouts
 from quorumlog.node.kafka.api import Call
 from quorumlog.security.client import Client
 from quorumlog.wire.errors import ErrorCode
-from tests.node.replication.test_streams import FOLLOWER, LEADER, Node, Stage, image_of, play
+from tests.node.replication.test_streams import FOLLOWER, LEADER, Node, ReplicaStreamHarness, image_of, play
 
 
-def delete(stage: Stage, *offsets: int, timeout_ms: int = 5000, partition: int = 0, audit_topic: str = "") -> asyncio.Task[Any]:
+def delete(
+    stage: ReplicaStreamHarness, *offsets: int, timeout_ms: int = 5000, partition: int = 0, audit_topic: str = ""
+) -> asyncio.Task[Any]:
     """Ask the leader's node; the answer is a list of (error code, low watermark)."""
     config = SimpleNamespace(broker_defaults={"quorumlog.audit.topic": audit_topic})
     services = SimpleNamespace(replicas=stage.leader.replicas, image=stage.leader.replicas.image, config=config)
@@ -28,7 +30,7 @@ def delete(stage: Stage, *offsets: int, timeout_ms: int = 5000, partition: int =
     return asyncio.create_task(ask())
 
 
-async def filled(stage: Stage) -> None:
+async def filled(stage: ReplicaStreamHarness) -> None:
     """Ten records in one batch, known as committed by both."""
     stage.show(image_of())
     end = stage.append(*(b"%d" % number for number in range(10)))
@@ -48,7 +50,7 @@ def after_power_cut(node: Node) -> int:
 def test_a_deletion_is_answered_when_both_disks_have_it(offset: int) -> None:
     """Into the middle of a batch, to its end, and to the high watermark."""
 
-    async def script(stage: Stage) -> None:
+    async def script(stage: ReplicaStreamHarness) -> None:
         await filled(stage)
         start = 10 if offset == -1 else offset
         assert await delete(stage, offset) == [(ErrorCode.none, start)]
@@ -60,7 +62,7 @@ def test_a_deletion_is_answered_when_both_disks_have_it(offset: int) -> None:
 def test_a_deletion_waits_for_a_follower_that_does_not_answer(monkeypatch: pytest.MonkeyPatch) -> None:
     """REQUEST_TIMED_OUT after the client's time; asked again when the follower is back, it is done."""
 
-    async def script(stage: Stage) -> None:
+    async def script(stage: ReplicaStreamHarness) -> None:
         await filled(stage)
         stage.network.cut_both(LEADER, FOLLOWER)
         with monkeypatch.context() as patched:
@@ -78,7 +80,7 @@ def test_a_deletion_waits_for_a_follower_that_does_not_answer(monkeypatch: pytes
 def test_a_deletion_ends_with_the_leadership() -> None:
     """Whether the next leader has heard of it is not known."""
 
-    async def script(stage: Stage) -> None:
+    async def script(stage: ReplicaStreamHarness) -> None:
         await filled(stage)
         stage.network.cut_both(LEADER, FOLLOWER)
         answer = delete(stage, 8)
@@ -90,7 +92,7 @@ def test_a_deletion_ends_with_the_leadership() -> None:
 
 
 def test_the_records_of_the_audit_topic_are_protected() -> None:
-    async def script(stage: Stage) -> None:
+    async def script(stage: ReplicaStreamHarness) -> None:
         await filled(stage)
         assert await delete(stage, 5, audit_topic="orders") == [(ErrorCode.policy_violation, -1)]
         assert after_power_cut(stage.leader) == 0
@@ -101,7 +103,7 @@ def test_the_records_of_the_audit_topic_are_protected() -> None:
 def test_each_partition_has_its_own_answer() -> None:
     """What is refused does not keep the others from being done."""
 
-    async def script(stage: Stage) -> None:
+    async def script(stage: ReplicaStreamHarness) -> None:
         await filled(stage)
         done = await delete(stage, 3, 11, 5, -2)
         assert [code for code, _ in done] == [

@@ -6,18 +6,20 @@ from quorumlog.metadata.levels import FEATURE, FIRST, SUPPORTED
 from quorumlog.node.handlers.api_versions import features_of
 from quorumlog.wire.errors import ErrorCode
 from tests.fakes.virtual_time import run
-from tests.node.handlers.stage import Stage
+from tests.node.handlers.stage import NodeHarness
 
 UPDATE_FEATURES = 57
 UPGRADE, SAFE_DOWNGRADE = 1, 2
 AGREED = ErrorCode.none, None
 
 
-def levels(stage: Stage) -> dict[str, int]:
+def levels(stage: NodeHarness) -> dict[str, int]:
     return {one.name: one.level for one in features_of(stage.node.services.image)}
 
 
-async def update(stage: Stage, *updates: tuple[str, int], kind: int = UPGRADE, validate_only: bool = False) -> tuple[int, Any]:
+async def update(
+    stage: NodeHarness, *updates: tuple[str, int], kind: int = UPGRADE, validate_only: bool = False
+) -> tuple[int, Any]:
     wanted = [{"feature": name, "max_version_level": level, "upgrade_type": kind} for name, level in updates]
     body = {"timeout_ms": 1000, "feature_updates": wanted, "validate_only": validate_only}
     answer: dict[str, Any] = await stage.ask(UPDATE_FEATURES, 2, body)
@@ -28,7 +30,7 @@ def test_features_change() -> None:
     """The level of a new cluster is the newest. A preview changes nothing, and neither does a request with one wrong feature."""
 
     async def main() -> None:
-        stage = Stage()
+        stage = NodeHarness()
         await stage.start()
         newest = levels(stage)
         assert newest[FEATURE] == SUPPORTED.most

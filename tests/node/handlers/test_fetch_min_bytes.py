@@ -7,7 +7,7 @@ import pytest
 from quorumlog.security.client import Client
 from quorumlog.wire.codes import ApiKey
 from tests.fakes.virtual_time import run
-from tests.node.handlers.stage import Stage
+from tests.node.handlers.stage import NodeHarness
 from tests.partitions.stage import batch_of
 
 CLIENT = Client("10.0.0.1", "PLAINTEXT")
@@ -18,8 +18,8 @@ UNLIMITED = 1 << 20
 TWO_AND_A_HALF_BATCHES = len(BATCH) * 5 // 2
 
 
-async def node_with_two_partitions() -> Stage:
-    stage = Stage()
+async def node_with_two_partitions() -> NodeHarness:
+    stage = NodeHarness()
     await stage.start()
     topic = {"name": "t", "num_partitions": 2, "replication_factor": 1, "configs": [{"name": "retention.ms", "value": "-1"}]}
     await stage.ask(ApiKey.CREATE_TOPICS, 7, {"topics": [topic], "timeout_ms": 1000})
@@ -28,13 +28,13 @@ async def node_with_two_partitions() -> Stage:
     return stage
 
 
-async def produce_to_each_partition(stage: Stage) -> None:
+async def produce_to_each_partition(stage: NodeHarness) -> None:
     batches = [{"index": partition, "records": BATCH} for partition in (0, 1)]
     request = {"transactional_id": None, "acks": -1, "timeout_ms": 1000, "topic_data": [{"name": "t", "partition_data": batches}]}
     await stage.ask_as(CLIENT, ApiKey.PRODUCE, 9, request)
 
 
-async def fetch(stage: Stage, offsets, partition_max_bytes, **fields):
+async def fetch(stage: NodeHarness, offsets, partition_max_bytes, **fields):
     """Return the response, the number of batches in it, and the seconds that it took."""
     partitions = [
         {"partition": partition, "fetch_offset": offset, "partition_max_bytes": partition_max_bytes}

@@ -22,7 +22,7 @@ from quorumlog.wire.records.compression import Compression
 from quorumlog.wire.records.record import Record, build_batch
 from tests.fakes.virtual_time import InlineWorker, LoopClock, VirtualTimeLoop, run
 from tests.node.asking import UNCHECKED, leading, writes
-from tests.node.handlers.stage import Stage
+from tests.node.handlers.stage import NodeHarness
 from tests.node.handlers.test_permissions import ALICE, permit
 from tests.node.handlers.test_record_permissions import WRITE_T, on_stage
 from tests.wire.mutations import peak_bytes
@@ -83,7 +83,7 @@ def test_a_batch_with_many_decompressed_bytes_is_inspected_beside_the_event_loop
     damaged = large[:-20] + bytes(20)
     damaged = damaged[: CRC_START - 4] + struct.pack(">I", crc32c(damaged[CRC_START:])) + damaged[CRC_START:]
 
-    async def main(stage: Stage, _topic_id: Any) -> None:
+    async def main(stage: NodeHarness, _topic_id: Any) -> None:
         permit(stage, [WRITE_T])
         data = [{"index": 0, "records": records} for records in (BATCH, large, damaged, BATCH)]
         body = {"acks": -1, "timeout_ms": 10_000, "topic_data": [{"name": "t", "partition_data": data}]}

@@ -44,7 +44,7 @@ def an_image(*names: str, leader: int = 1) -> Image:
     return Image("c", brokers=brokers, topics=Map(topics), topic_names=Map({t.topic_id: t.name for t in topics.values()}))
 
 
-class Stage:
+class MetadataHandlerHarness:
     """A node that notes which topics are created."""
 
     def __init__(self, image: Image) -> None:
@@ -96,17 +96,17 @@ class Stage:
 )
 def test_operations_are_told_to_who_asks(version: int, topic: bool, cluster: bool) -> None:
     """All that Kafka knows, for nothing is forbidden here; what a version cannot ask for is left at the default."""
-    answer = Stage(an_image("t")).ask(version, topic=True, cluster=True)
+    answer = MetadataHandlerHarness(an_image("t")).ask(version, topic=True, cluster=True)
     told = answer["topics"][0].get("topic_authorized_operations", NOT_REQUESTED), answer["cluster_authorized_operations"]
     assert told == (TOPIC_OPERATIONS if topic else NOT_REQUESTED, CLUSTER_OPERATIONS if cluster else NOT_REQUESTED)
-    answer = Stage(an_image("t")).ask(version)
+    answer = MetadataHandlerHarness(an_image("t")).ask(version)
     assert "topic_authorized_operations" not in answer["topics"][0]
     assert answer["cluster_authorized_operations"] == NOT_REQUESTED
 
 
 def test_a_topic_and_its_partitions() -> None:
     """Brokers that are away are offline replicas, and no brokers to go to; one without a leader says so."""
-    answer = Stage(an_image("__consumer_offsets", "__mine", leader=NO_LEADER)).ask(12)
+    answer = MetadataHandlerHarness(an_image("__consumer_offsets", "__mine", leader=NO_LEADER)).ask(12)
     assert [(topic["name"], topic["is_internal"]) for topic in answer["topics"]] == [
         ("__consumer_offsets", True),
         ("__mine", False),
@@ -121,7 +121,7 @@ def test_a_topic_and_its_partitions() -> None:
 def test_topics_are_created_on_first_use() -> None:
     """With the defaults of the cluster; the coordinators' topic as they need it; none by a name that is not allowed. Kafka 4.3.1
     calls them unknown in this answer yet, and kafka-go's tests ask in this way whether a topic is gone."""
-    stage = Stage(an_image("t"))
+    stage = MetadataHandlerHarness(an_image("t"))
     answer = stage.ask(12, "t", "orders", "__consumer_offsets", "a/b")
     assert [one["error_code"] for one in answer["topics"]] == [
         ErrorCode.none,
@@ -140,7 +140,7 @@ def test_topics_are_created_on_first_use() -> None:
 
 def test_all_topics_of_a_large_cluster_are_described_in_parts(monkeypatch: pytest.MonkeyPatch) -> None:
     """The answer is the same."""
-    stage = Stage(an_image("a", "b", "c"))
+    stage = MetadataHandlerHarness(an_image("a", "b", "c"))
     whole = stage.ask(12)
     monkeypatch.setattr(wide_requests, "PART_S", 0.0)
     assert stage.ask(12) == whole
@@ -153,7 +153,7 @@ def test_clients_learn_the_addresses_of_their_own_listener(version: int, error: 
     image = an_image("t")
     listeners = (Listener("INSIDE", "node-1", 9092), Listener("OUTSIDE", "logs.example", 9094))
     broker = replace(a_broker(1, fenced=False), listeners=listeners)
-    stage = Stage(replace(image, brokers=Map({1: broker})))
+    stage = MetadataHandlerHarness(replace(image, brokers=Map({1: broker})))
     answer = stage.ask(version, "t", listener="OUTSIDE")
     assert [(one["host"], one["port"]) for one in answer["brokers"]] == [("logs.example", 9094)]
     assert answer["topics"][0]["partitions"][0]["leader_id"] == 1
@@ -165,14 +165,14 @@ def test_clients_learn_the_addresses_of_their_own_listener(version: int, error: 
 
 def test_a_fenced_leader_is_not_named() -> None:
     """A large failover replaces it later."""
-    stage = Stage(replace(an_image("t"), brokers=Map({1: a_broker(1, fenced=True)})))
+    stage = MetadataHandlerHarness(replace(an_image("t"), brokers=Map({1: a_broker(1, fenced=True)})))
     partition = stage.ask(12, "t")["topics"][0]["partitions"][0]
     assert (partition["leader_id"], partition["error_code"]) == (NO_LEADER, ErrorCode.leader_not_available)
 
 
 def test_an_id_with_an_empty_name_is_looked_up():
     """Java's consumer sends that for the topics of a pattern that the coordinator evaluates."""
-    stage = Stage(an_image("t"))
+    stage = MetadataHandlerHarness(an_image("t"))
     (known,), (unknown,) = (stage.ask(13, "", id_=UUID(int=number))["topics"] for number in (100, 7))
     assert (known["name"], known["error_code"], unknown["error_code"]) == ("t", ErrorCode.none, ErrorCode.unknown_topic_id)
     assert stage.ask(13, "")["topics"][0]["error_code"] == ErrorCode.invalid_topic_exception

@@ -21,7 +21,7 @@ from quorumlog.wire.ids import NO_TOPIC_ID
 from quorumlog.wire.schema import Direction, all_fields
 from tests.fakes.virtual_time import run
 from tests.node.handlers.requests_of_all import REQUESTS, Fact
-from tests.node.handlers.stage import Stage
+from tests.node.handlers.stage import NodeHarness
 from tests.node.handlers.test_all_apis import codes_in, create, filled, ordinary, prepared
 
 ALICE = Client("10.0.0.2", principal=Principal("alice"))
@@ -39,9 +39,9 @@ LEFT_OUT = {
 AUTHORIZATION_CODES = set(REFUSALS.values())
 
 
-def guarded_stage() -> Stage:
+def guarded_stage() -> NodeHarness:
     """The stage's own requests are those of a super user."""
-    return Stage(authorization="acl", super_users="User:ANONYMOUS")
+    return NodeHarness(authorization="acl", super_users="User:ANONYMOUS")
 
 
 def acl_for(operation: Operation, resource_type: ResourceType, name: str = WILDCARD) -> Acl:
@@ -49,7 +49,7 @@ def acl_for(operation: Operation, resource_type: ResourceType, name: str = WILDC
     return Acl(resource_type, PatternType.LITERAL, name, "User:alice", "*", operation, Permission.ALLOW)
 
 
-def permit(stage: Stage, acls: Iterable[Acl]) -> None:
+def permit(stage: NodeHarness, acls: Iterable[Acl]) -> None:
     """From now on, these are the rules."""
     image = Image("", access=Access(acls=Map(dict.fromkeys(acls, True))))
     stage.node.services.authorizer.image = lambda: image
@@ -87,7 +87,7 @@ def test_the_names_are_where_the_table_says(key: int) -> None:
             assert name in {field.name for field in all_fields(key, Direction.REQUEST, needed.names[:depth])}
 
 
-async def each_request(stage: Stage) -> Any:
+async def each_request(stage: NodeHarness) -> Any:
     """Key, version and facts of every API and version, in an order in which a node agrees to each."""
     facts = await prepared(stage)
     for version in range(max(api.versions[-1] for api in API_TABLE.values()) + 1):

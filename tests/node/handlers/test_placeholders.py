@@ -17,7 +17,7 @@ from quorumlog.wire.records import Record, build_batch
 from quorumlog.wire.records.rewriting import emptied
 from tests.cluster.raw import fetch_body
 from tests.fakes.virtual_time import run
-from tests.node.handlers.stage import Stage
+from tests.node.handlers.stage import NodeHarness
 
 CLIENT = Client("10.0.0.1", "PLAINTEXT")
 DELAYED = {"quorumlog.delay.enable": "true"}, ("deliver-after-ms", b"3600000")
@@ -25,9 +25,9 @@ DUPLICATES = {"quorumlog.dedup.window.ms": "3600000"}, ("event-id", b"the same")
 TIERED = {"remote.storage.enable": "true", "local.retention.ms": "1"}
 
 
-async def started(configs, header) -> Stage:
+async def started(configs, header) -> NodeHarness:
     """Offset 0 has a record, and the later offsets have none."""
-    stage = Stage(object_store=MemoryObjects(), remote_storage_url="s3://bucket", retention_check_interval_ms="1000")
+    stage = NodeHarness(object_store=MemoryObjects(), remote_storage_url="s3://bucket", retention_check_interval_ms="1000")
     await stage.start()
     given = [{"name": name, "value": value} for name, value in (configs | {"retention.ms": "-1"}).items()]
     topic = {"name": "t", "num_partitions": 1, "replication_factor": 1, "configs": given}

@@ -12,7 +12,7 @@ from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import TopicPartition
 from quorumlog.wire.records.record import Record, build_batch
 from tests.fakes.virtual_time import run
-from tests.node.handlers.stage import Stage
+from tests.node.handlers.stage import NodeHarness
 
 CREATE_TOPICS = 19
 OK, RESEND, GAP = ErrorCode.none, ErrorCode.not_leader_or_follower, ErrorCode.out_of_order_sequence_number
@@ -48,7 +48,7 @@ class Producer:
 
 def with_producer(play):
     async def main():
-        stage = Stage()
+        stage = NodeHarness()
         await stage.start()
         topic = {"name": "t", "num_partitions": 1, "replication_factor": 1}
         await stage.ask(CREATE_TOPICS, 7, {"topics": [topic], "timeout_ms": 1000})

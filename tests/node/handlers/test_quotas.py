@@ -8,7 +8,7 @@ import pytest
 from quorumlog.metadata.access.entries import QuotaEntity
 from quorumlog.wire.errors import ErrorCode
 from tests.fakes.virtual_time import run
-from tests.node.handlers.stage import Stage
+from tests.node.handlers.stage import NodeHarness
 
 METADATA, CREATE_TOPICS, DELETE_TOPICS, DESCRIBE, ALTER = 3, 19, 20, 48, 49
 EXACT, DEFAULT, ANY = 0, 1, 2
@@ -37,7 +37,7 @@ def test_a_filter_selects_as_in_kafka() -> None:
     found: list[list[int]] = []
 
     async def main() -> None:
-        stage = Stage()
+        stage = NodeHarness()
         await stage.start()
         await stage.ask(ALTER, 1, {"entries": [entry(float(number), **one) for number, one in enumerate(ENTITIES, 1)]})
         for strict, components in [
@@ -73,7 +73,7 @@ def test_a_filter_without_a_meaning_is_refused(components: Any, code: ErrorCode)
     """With Kafka's error codes."""
 
     async def main() -> None:
-        assert (await Stage().ask(DESCRIBE, 1, {"components": components}))["error_code"] is code
+        assert (await NodeHarness().ask(DESCRIBE, 1, {"components": components}))["error_code"] is code
 
     run(main())
 
@@ -82,7 +82,7 @@ def test_topics_beyond_the_quota_are_refused() -> None:
     """Eleven seconds' worth of partitions come at once. Then a client of KIP-599 gets an error, and an older one waits."""
 
     async def main() -> None:
-        stage = Stage()
+        stage = NodeHarness()
         await stage.start()
         await stage.ask(ALTER, 1, {"entries": [entry(1.0, "controller_mutation_rate", client_id="client")]})
 
@@ -109,7 +109,7 @@ def test_each_entity_has_its_own_result() -> None:
     """What is refused changes nothing; the others are set, and removed again. The node applies them at once."""
 
     async def main() -> None:
-        stage = Stage()
+        stage = NodeHarness()
         await stage.start()
         entries = [
             entry(user="alice"),

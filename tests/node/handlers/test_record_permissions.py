@@ -17,7 +17,7 @@ from quorumlog.wire.headers import RequestHeader, encode_request_header
 from quorumlog.wire.ids import NO_TOPIC_ID
 from tests.fakes.virtual_time import count_served, run
 from tests.node.handlers.requests_of_all import Fact
-from tests.node.handlers.stage import Stage
+from tests.node.handlers.stage import NodeHarness
 from tests.node.handlers.test_all_apis import create, prepared
 from tests.node.handlers.test_permissions import ALICE, acl_for, guarded_stage, permit
 from tests.partitions.stage import batch_of
@@ -42,7 +42,7 @@ def on_stage(main: Any) -> None:
     run(play())
 
 
-async def produce(stage: Stage, topic: dict[str, Any], version: int, records: bytes, **more: Any) -> int:
+async def produce(stage: NodeHarness, topic: dict[str, Any], version: int, records: bytes, **more: Any) -> int:
     topics = [{**topic, "partition_data": [{"index": 0, "records": records}]}]
     body = {"transactional_id": None, "acks": -1, "timeout_ms": 1_000, "topic_data": topics, **more}
     answer = await stage.ask_as(ALICE, PRODUCE, version, body)
@@ -54,7 +54,7 @@ async def produce(stage: Stage, topic: dict[str, Any], version: int, records: by
 def test_writing_needs_permission(version: int) -> None:
     """By name and by id. A transactional batch also needs that for its transaction; without acks, the connection is closed."""
 
-    async def main(stage: Stage, topic_id: Any) -> None:
+    async def main(stage: NodeHarness, topic_id: Any) -> None:
         topic = {"topic_id": topic_id} if version >= 13 else {"name": "t"}
         batch, of_transaction = batch_of([b"a"]), transactional([b"a"], producer_id=1)
         permit(stage, [READ_T])
@@ -73,7 +73,7 @@ def test_writing_needs_permission(version: int) -> None:
 def test_a_fetch_session_loses_a_permission_at_once(version: int) -> None:
     """Also for a partition from which there is nothing new to read; and it reads on when the permission returns."""
 
-    async def main(stage: Stage, topic_id: Any) -> None:
+    async def main(stage: NodeHarness, topic_id: Any) -> None:
         name = {"topic_id": topic_id} if version >= 13 else {"topic": "t"}
         wanted = {"partition": 0, "fetch_offset": 0, "partition_max_bytes": 1_000, "current_leader_epoch": -1}
         session: dict[str, int] = {"session_id": 0, "session_epoch": 0}
@@ -98,7 +98,7 @@ def test_a_fetch_session_loses_a_permission_at_once(version: int) -> None:
 def test_a_forbidden_topic_id_looks_like_an_unknown_one() -> None:
     """Neither Metadata nor DeleteTopics says that there is such a topic, also if it is named twice, or by its name as well."""
 
-    async def main(stage: Stage, topic_id: UUID) -> None:
+    async def main(stage: NodeHarness, topic_id: UUID) -> None:
         for key, version, answers in ((METADATA, 12, "topics"), (DELETE_TOPICS, 6, "responses")):
             for topics in ([None], [None, None], [None, "t"]):
                 found = []
@@ -115,7 +115,7 @@ def test_a_forbidden_topic_id_looks_like_an_unknown_one() -> None:
 def test_a_topic_is_deleted_by_its_id_only_with_permission() -> None:
     """A client that may describe it learns what it lacks."""
 
-    async def main(stage: Stage, topic_id: UUID) -> None:
+    async def main(stage: NodeHarness, topic_id: UUID) -> None:
         for operation, code in (
             (Operation.DESCRIBE, ErrorCode.topic_authorization_failed),
             (Operation.DELETE, ErrorCode.none),
@@ -131,7 +131,7 @@ def test_a_topic_is_deleted_by_its_id_only_with_permission() -> None:
 def test_the_first_use_creates_a_topic_only_with_permission() -> None:
     """CREATE for the topic or for the cluster; DESCRIBE alone says that it may not be created."""
 
-    async def main(stage: Stage, _topic_id: Any) -> None:
+    async def main(stage: NodeHarness, _topic_id: Any) -> None:
         describe = acl_for(Operation.DESCRIBE, ResourceType.TOPIC)
         for name, acls, code in (
             ("a", [], ErrorCode.topic_authorization_failed),
@@ -151,7 +151,7 @@ def test_the_first_use_creates_a_topic_only_with_permission() -> None:
 def test_a_producer_id_needs_a_topic_to_write_to() -> None:
     """Or, as before KIP-679, the permission for idempotent writes."""
 
-    async def main(stage: Stage, _topic_id: Any) -> None:
+    async def main(stage: NodeHarness, _topic_id: Any) -> None:
         body = {"transactional_id": None, "transaction_timeout_ms": 1_000, "producer_id": -1, "producer_epoch": -1}
         idempotent = acl_for(Operation.IDEMPOTENT_WRITE, ResourceType.CLUSTER)
         for acls, code in (
@@ -169,7 +169,7 @@ def test_a_producer_id_needs_a_topic_to_write_to() -> None:
 def test_only_the_forbidden_topics_of_a_request_are_refused(count: int) -> None:
     """Also of one so large that it is handled in parts: each topic once, with its own partitions."""
 
-    async def main(stage: Stage, _topic_id: Any) -> None:
+    async def main(stage: NodeHarness, _topic_id: Any) -> None:
         permit(stage, [acl_for(Operation.READ, ResourceType.GROUP), READ_T, acl_for(Operation.READ, ResourceType.TOPIC, "t3")])
         partitions = [{"partition_index": index, "committed_offset": 1, "committed_metadata": ""} for index in range(2)]
         topics = [{"name": f"t{number or ''}", "partitions": partitions} for number in range(count)]
@@ -202,7 +202,7 @@ def test_many_forbidden_topics_do_not_delay_others(
     """The event loop turns while they are refused, each of them."""
     monkeypatch.setattr(wide_requests, "PARTS_MAX", 1)
 
-    async def main(stage: Stage, _topic_id: Any) -> None:
+    async def main(stage: NodeHarness, _topic_id: Any) -> None:
         count = 4_000
         others = asyncio.create_task(count_served())
         name = "topic" if api_key == FETCH else "name"
@@ -218,7 +218,7 @@ def test_many_forbidden_topics_do_not_delay_others(
 def test_a_very_large_produce_request_is_stored_in_order() -> None:
     """In turns, and acknowledged when all of it is committed."""
 
-    async def main(stage: Stage, _topic_id: Any) -> None:
+    async def main(stage: NodeHarness, _topic_id: Any) -> None:
         count = 2_500
         permit(stage, [WRITE_T])
         data = [{"index": 0, "records": batch_of([b"%d" % number])} for number in range(count)]
@@ -233,7 +233,7 @@ def test_a_very_large_produce_request_is_stored_in_order() -> None:
 def test_a_regular_expression_selects_visible_topics() -> None:
     """A member with `.*` gets no partitions of topics that it may not describe, and others when it may (KIP-848)."""
 
-    async def main(stage: Stage, topic_id: Any) -> None:
+    async def main(stage: NodeHarness, topic_id: Any) -> None:
         await create(stage, "u")
         ids = {topic_id: "t", stage.node.cluster.image.topics["u"].topic_id: "u"}
         read_group = acl_for(Operation.READ, ResourceType.GROUP)
@@ -257,7 +257,7 @@ def test_a_regular_expression_selects_visible_topics() -> None:
 def test_a_permitted_request_is_handled_before_its_dispatch_returns() -> None:
     """The connection measures this time, and lets slow requests start only one after another."""
 
-    async def main(stage: Stage, _topic_id: Any) -> None:
+    async def main(stage: NodeHarness, _topic_id: Any) -> None:
         permit(stage, [READ_T])
         topics = [{"name": name, "partitions": [{"partition_index": 0, "timestamp": 0}]} for name in ("t", "forbidden")]
         frame = encode_request_header(RequestHeader(2, 1, 7, "me")) + encode_request(2, 1, {"replica_id": -1, "topics": topics})

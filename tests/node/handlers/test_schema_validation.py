@@ -14,7 +14,7 @@ from quorumlog.wire.errors import ErrorCode
 from quorumlog.wire.records.compression import Compression
 from quorumlog.wire.records.record import Record, build_batch
 from tests.fakes.virtual_time import run
-from tests.node.handlers.stage import Stage
+from tests.node.handlers.stage import NodeHarness
 
 FIND_COORDINATOR, CREATE_TOPICS, INIT_PRODUCER_ID, ADD_PARTITIONS_TO_TXN = 10, 19, 22, 24
 ORDER = {"type": "record", "name": "Order", "fields": [{"name": "id", "type": "string"}]}
@@ -24,7 +24,7 @@ def framed(schema_id: int, data: bytes = b"\x02a") -> bytes:
     return b"\0" + schema_id.to_bytes(4, "big") + data
 
 
-class Shop(Stage):
+class Shop(NodeHarness):
     """A node with the topic `orders`, which needs schemas, and `other`, which does not."""
 
     async def start(self) -> None:

@@ -28,7 +28,7 @@ from quorumlog.wire.records.record import Record, build_batch
 from quorumlog.wire.reports import LAGS
 from tests.fakes.virtual_time import run
 from tests.node.handlers.requests_of_all import REQUESTS, Fact
-from tests.node.handlers.stage import Stage
+from tests.node.handlers.stage import NodeHarness
 from tests.node.handlers.test_all_apis import codes_in, filled, ordinary, prepared
 
 TENANT, TOPIC, GROUP = 101, 2, 32
@@ -74,7 +74,7 @@ def on_stage(scenario, **settings):
     """Everything is allowed to everybody, twice. `ann` belongs to the tenant acme, and `bob` to beta."""
 
     async def main():
-        stage = Stage(authorization="acl", super_users="User:ANONYMOUS", allow_everyone_if_no_acl_found="true", **settings)
+        stage = NodeHarness(authorization="acl", super_users="User:ANONYMOUS", allow_everyone_if_no_acl_found="true", **settings)
         await stage.start()
         rule = {"resource_pattern_type": 3, "principal": "User:*", "host": "*", "operation": Operation.ALL, "permission_type": 3}
         names = {kind: CLUSTER_NAME if kind is ResourceType.CLUSTER else "*" for kind in OPERATIONS}

@@ -11,7 +11,7 @@ from quorumlog.wire.codes import ApiKey
 from quorumlog.wire.errors import ErrorCode
 from tests.cluster.raw import values_of
 from tests.fakes.virtual_time import run
-from tests.node.handlers.stage import Stage
+from tests.node.handlers.stage import NodeHarness
 from tests.partitions.stage import batch_of
 
 CLIENT = Client("10.0.0.1", "PLAINTEXT")
@@ -26,7 +26,7 @@ def on_node(test):
     def play() -> None:
         async def main() -> None:
             settings = {"remote_storage_url": "s3://bucket", "retention_check_interval_ms": "1000"}
-            stage = Stage(object_store=MemoryObjects(), **settings)
+            stage = NodeHarness(object_store=MemoryObjects(), **settings)
             await stage.start()
             configs = [{"name": name, "value": value} for name, value in CONFIGS.items()]
             topic = {"name": "t", "num_partitions": 3, "replication_factor": 1, "configs": configs}
@@ -44,14 +44,14 @@ def on_node(test):
     return play
 
 
-async def produce(stage: Stage, partition: int, number: int) -> None:
+async def produce(stage: NodeHarness, partition: int, number: int) -> None:
     data = [{"index": partition, "records": batch_of([b"%d" % number], timestamp=1000 * number)}]
     body = {"transactional_id": None, "acks": -1, "timeout_ms": 1000, "topic_data": [{"name": "t", "partition_data": data}]}
     answer = await stage.ask_as(CLIENT, ApiKey.PRODUCE, 9, body)
     assert answer["responses"][0]["partition_responses"][0]["error_code"] == 0
 
 
-async def fetch(stage: Stage, offsets: dict[int, int], **how) -> dict:
+async def fetch(stage: NodeHarness, offsets: dict[int, int], **how) -> dict:
     wanted = [
         {"partition": partition, "fetch_offset": offset, "partition_max_bytes": 1 << 20, "current_leader_epoch": -1}
         | {"last_fetched_epoch": -1, "log_start_offset": -1}
@@ -66,32 +66,32 @@ def counts(answer: dict) -> list[int]:
     return [len(values_of(one["records"])) for topic in answer["responses"] for one in topic["partitions"]]
 
 
-async def offset_at(stage: Stage, timestamp: int) -> int:
+async def offset_at(stage: NodeHarness, timestamp: int) -> int:
     wanted = [{"name": "t", "partitions": [{"partition_index": 0, "current_leader_epoch": -1, "timestamp": timestamp}]}]
     answer = await stage.ask(ApiKey.LIST_OFFSETS, 11, {"replica_id": -1, "isolation_level": 0, "topics": wanted})
     return answer["topics"][0]["partitions"][0]["offset"]
 
 
-async def state(stage: Stage, kind: int, name: str, key: str):
+async def state(stage: NodeHarness, kind: int, name: str, key: str):
     body = {"resources": [{"resource_type": kind, "resource_name": name, "configuration_keys": [key]}]}
     return json.loads((await stage.ask_as(CLIENT, ApiKey.DESCRIBE_CONFIGS, 4, body))["results"][0]["configs"][0]["value"])
 
 
 @on_node
-async def test_offsets_are_listed_as_in_kafka(stage: Stage) -> None:
+async def test_offsets_are_listed_as_in_kafka(stage: NodeHarness) -> None:
     wanted = EARLIEST, EARLIEST_LOCAL, LATEST_TIERED, EARLIEST_PENDING, 3500, 9500, -3
     assert [await offset_at(stage, timestamp) for timestamp in wanted] == [0, 10, 9, 10, 4, 10, 10]
 
 
 @on_node
-async def test_one_fetch_downloads_all_its_partitions_together(stage: Stage) -> None:
+async def test_one_fetch_downloads_all_its_partitions_together(stage: NodeHarness) -> None:
     stage.node.host.object_store.faults = ObjectFaults(delay_s=1.0)
     async with asyncio.timeout(1.5):
         assert counts(await fetch(stage, {0: 0, 1: 0, 2: 0}, min_bytes=1500)) == [10, 10, 10]
 
 
 @on_node
-async def test_a_hanging_store_does_not_delay_recent_records_in_the_same_fetch(stage: Stage) -> None:
+async def test_a_hanging_store_does_not_delay_recent_records_in_the_same_fetch(stage: NodeHarness) -> None:
     stage.node.host.object_store.faults = ObjectFaults(hanging=1.0)
     async with asyncio.timeout(0.01):
         assert counts(await fetch(stage, {0: 0, 1: 10})) == [0, 1]
@@ -103,13 +103,13 @@ async def test_a_hanging_store_does_not_delay_recent_records_in_the_same_fetch(s
 
 
 @on_node
-async def test_a_consumer_that_does_not_wait_for_new_records_waits_a_little_for_the_store(stage: Stage) -> None:
+async def test_a_consumer_that_does_not_wait_for_new_records_waits_a_little_for_the_store(stage: NodeHarness) -> None:
     stage.node.host.object_store.faults = ObjectFaults(delay_s=0.2)
     assert counts(await fetch(stage, {0: 0}, max_wait_ms=0)) == [10]
 
 
 @on_node
-async def test_a_session_gets_the_records_when_their_object_has_arrived(stage: Stage) -> None:
+async def test_a_session_gets_the_records_when_their_object_has_arrived(stage: NodeHarness) -> None:
     stage.node.host.object_store.faults = ObjectFaults(delay_s=1.0)
     first = await fetch(stage, {0: 0}, session_epoch=0, max_wait_ms=100)
     async with asyncio.timeout(1.0):
@@ -117,7 +117,7 @@ async def test_a_session_gets_the_records_when_their_object_has_arrived(stage: S
 
 
 @on_node
-async def test_records_are_deleted_while_the_store_is_down(stage: Stage) -> None:
+async def test_records_are_deleted_while_the_store_is_down(stage: NodeHarness) -> None:
     store = stage.node.host.object_store
     store.faults = ObjectFaults(failing=1.0)
     for offset in (4, 11):
@@ -134,7 +134,7 @@ async def test_records_are_deleted_while_the_store_is_down(stage: Stage) -> None
 @pytest.mark.parametrize("is_down", [False, True])
 def test_clients_can_request_sizes_lag_and_health(is_down: bool) -> None:
     @on_node
-    async def check(stage: Stage) -> None:
+    async def check(stage: NodeHarness) -> None:
         stage.node.host.object_store.faults = ObjectFaults(failing=float(is_down))
         await asyncio.sleep(70 if is_down else 10)
         first = (await state(stage, TOPIC, "t", "quorumlog.remote.state"))[0]

@@ -16,7 +16,7 @@ from quorumlog.wire.codec import decode_request, encode_request
 from quorumlog.wire.errors import ErrorCode
 from tests.fakes.virtual_time import run
 from tests.node.complete import missing_fields
-from tests.node.handlers.stage import Stage
+from tests.node.handlers.stage import NodeHarness
 from tests.node.handlers.test_permissions import acl_for, permit
 
 CREATE, RENEW, EXPIRE, DESCRIBE = 38, 39, 40, 41
@@ -27,7 +27,7 @@ def client(name: str, token_id: str | None = None) -> Client:
     return Client("10.0.0.1", LISTENER, Principal(name), token_id)
 
 
-async def ask(stage: Stage, asker: Client, key: int, **body: Any) -> Any:
+async def ask(stage: NodeHarness, asker: Client, key: int, **body: Any) -> Any:
     version = API_TABLE[key].versions[-1]
     message = decode_request(key, version, encode_request(key, version, body))
     answer = API_TABLE[key].handle(stage.node.services, Call(version, message, None, asker))
@@ -36,8 +36,8 @@ async def ask(stage: Stage, asker: Client, key: int, **body: Any) -> Any:
     return found
 
 
-async def with_tokens() -> Stage:
-    stage = Stage()
+async def with_tokens() -> NodeHarness:
+    stage = NodeHarness()
     await stage.start()
     services = stage.node.services
     services.config = replace(services.config, kafka_listen=f"{LISTENER}://127.0.0.1:9092", delegation_token_secret="s" * 32)

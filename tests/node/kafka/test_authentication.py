@@ -23,7 +23,7 @@ from quorumlog.wire.codec import decode_response, encode_request
 from quorumlog.wire.errors import ErrorCode
 from quorumlog.wire.headers import RequestHeader, encode_request_header, read_response_header
 from tests.fakes.virtual_time import InlineWorker, LoopClock, run
-from tests.node.handlers.stage import Stage
+from tests.node.handlers.stage import NodeHarness
 from tests.node.kafka.test_connection import FakeTransport
 
 METADATA, SASL_HANDSHAKE, API_VERSIONS, SASL_AUTHENTICATE, ALTER_CREDENTIALS = 3, 17, 18, 36, 51
@@ -42,7 +42,7 @@ SETTINGS = {
 class Dialogue:
     """One client of a node."""
 
-    def __init__(self, stage: Stage) -> None:
+    def __init__(self, stage: NodeHarness) -> None:
         (listener,) = stage.node.config.listeners
         self.connection: KafkaConnection = stage.node.kafka.connection(listener)
         self.transport = FakeTransport()
@@ -66,11 +66,11 @@ class Dialogue:
         return await self.ask(SASL_AUTHENTICATE, 2, auth_bytes=message)
 
 
-def on_stage(play: Callable[[Stage], Awaitable[None]], **settings: str) -> None:
+def on_stage(play: Callable[[NodeHarness], Awaitable[None]], **settings: str) -> None:
     """With the users alice and bob, whose password is `right`."""
 
     async def main() -> None:
-        stage = Stage(**{**SETTINGS, **settings})
+        stage = NodeHarness(**{**SETTINGS, **settings})
         await stage.start()
         password = salted(SHA_256, "right", salt=b"s", iterations=4096)
         wanted = {"mechanism": 1, "iterations": 4096, "salt": b"s", "salted_password": password}
@@ -86,7 +86,7 @@ def on_stage(play: Callable[[Stage], Awaitable[None]], **settings: str) -> None:
 def test_a_client_is_served_after_it_has_authenticated() -> None:
     """Before that it learns the versions and the mechanisms."""
 
-    async def play(stage: Stage) -> None:
+    async def play(stage: NodeHarness) -> None:
         client = Dialogue(stage)
         assert (await client.ask(API_VERSIONS, 0)).error_code == ErrorCode.none
         refused = await client.ask(SASL_HANDSHAKE, 1, mechanism="GSSAPI")
@@ -107,7 +107,7 @@ def test_a_client_is_served_after_it_has_authenticated() -> None:
 def test_nothing_else_is_served_before() -> None:
     """Neither without authentication, nor after a wrong password, nor to a client that takes too long or sends too much."""
 
-    async def play(stage: Stage) -> None:
+    async def play(stage: NodeHarness) -> None:
         hasty, wrong, slow, large = (Dialogue(stage) for _ in range(4))
         assert await hasty.ask(METADATA, 1, topics=None) is None
         assert hasty.transport.closed
@@ -128,7 +128,7 @@ def test_nothing_else_is_served_before() -> None:
 def test_requests_behind_an_authentication_wait_for_it() -> None:
     """Otherwise a client could send requests that are handled before its password is found to be wrong."""
 
-    async def play(stage: Stage) -> None:
+    async def play(stage: NodeHarness) -> None:
         client = Dialogue(stage)
         await client.ask(SASL_HANDSHAKE, 1, mechanism="PLAIN")
         metadata = encode_request_header(RequestHeader(METADATA, 1, 8, "c")) + encode_request(METADATA, 1, {"topics": None})
@@ -146,7 +146,7 @@ def test_requests_behind_an_authentication_wait_for_it() -> None:
 def test_old_clients_send_their_messages_without_a_header(message: bytes, reply: bytes | None) -> None:
     """After SaslHandshake v0 (KIP-43). A failure is the end of the connection."""
 
-    async def play(stage: Stage) -> None:
+    async def play(stage: NodeHarness) -> None:
         client = Dialogue(stage)
         await client.ask(SASL_HANDSHAKE, 0, mechanism="PLAIN")
         assert await client.send(message) == reply
@@ -160,7 +160,7 @@ def test_old_clients_send_their_messages_without_a_header(message: bytes, reply:
 def test_a_session_ends_unless_the_client_authenticates_again() -> None:
     """In time, and as the same user (KIP-368)."""
 
-    async def play(stage: Stage) -> None:
+    async def play(stage: NodeHarness) -> None:
         faithful, idle, traitor = (Dialogue(stage) for _ in range(3))
         for client in (faithful, idle, traitor):
             await client.log_in()
@@ -199,7 +199,7 @@ def test_a_request_that_arrived_in_time_is_served_after_the_end_of_the_session()
 def test_all_nodes_invent_the_same_salt_for_an_unknown_user() -> None:
     """Otherwise a client could compare their first messages, and learn which users exist."""
 
-    async def play(stage: Stage) -> None:
+    async def play(stage: NodeHarness) -> None:
         node = stage.node
         other = Authenticator(node.config, LoopClock(), InlineWorker(), image=lambda: node.cluster.image)
         salts = set()
@@ -215,7 +215,7 @@ def test_all_nodes_invent_the_same_salt_for_an_unknown_user() -> None:
 def test_the_end_of_a_user_ends_its_sessions() -> None:
     """A new password does not: clients receive it one after the other."""
 
-    async def play(stage: Stage) -> None:
+    async def play(stage: NodeHarness) -> None:
         client = Dialogue(stage)
         await client.log_in()
         changed = {"name": "alice", "mechanism": 1, "iterations": 4096, "salt": b"t", "salted_password": bytes(32)}
@@ -232,7 +232,7 @@ def test_the_end_of_a_user_ends_its_sessions() -> None:
 def test_the_end_of_a_token_ends_its_sessions() -> None:
     """Not only when the token would have expired: it may have been stolen."""
 
-    async def play(stage: Stage) -> None:
+    async def play(stage: NodeHarness) -> None:
         owner, worker = Dialogue(stage), Dialogue(stage)
         await owner.log_in()
         token = await owner.ask(CREATE_TOKEN, 3, renewers=[], max_lifetime_ms=-1)
@@ -259,7 +259,7 @@ def test_tokens_of_an_identity_provider_are_accepted(tmp_path: Path) -> None:
         claims = {"sub": "carol", "exp": LoopClock().wall_ms() // 1000 + 10}
         return f"n,,\x01auth=Bearer {jwt.encode({'alg': 'RS256', 'kid': key.kid}, claims, key)}\x01\x01".encode()
 
-    async def log_in(stage: Stage, key: RSAKey) -> Any:
+    async def log_in(stage: NodeHarness, key: RSAKey) -> Any:
         client = Dialogue(stage)
         await client.ask(SASL_HANDSHAKE, 1, mechanism="OAUTHBEARER")
         frame = encode_request_header(RequestHeader(SASL_AUTHENTICATE, 1, 7, "c"))
@@ -268,7 +268,7 @@ def test_tokens_of_an_identity_provider_are_accepted(tmp_path: Path) -> None:
         reply = client.transport.answers[-1]
         return client, decode_response(SASL_AUTHENTICATE, 1, reply, read_response_header(reply, SASL_AUTHENTICATE, 1)[1])
 
-    async def play(stage: Stage) -> None:
+    async def play(stage: NodeHarness) -> None:
         for key in (old, None):
             client, accepted = await log_in(stage, key or provide())
             assert accepted.error_code == ErrorCode.none, accepted.error_message
@@ -299,7 +299,7 @@ def test_no_bytes_get_past_the_gate(caplog: pytest.LogCaptureFixture) -> None:
             whole[rng.randrange(len(whole))] = rng.randrange(256)
         return rng.choice([bytes(whole)] * 4 + [message])
 
-    async def play(stage: Stage) -> None:
+    async def play(stage: NodeHarness) -> None:
         for _ in range(300):
             client = Dialogue(stage)
             while not client.transport.closed and rng.random() < 0.9:

@@ -106,7 +106,7 @@ class FakeDispatcher(Dispatcher):
         return self._dispatch(frame)
 
 
-class Scene:
+class ListenerHarness:
     """A listener and its clients."""
 
     def __init__(self, dispatch: Dispatch, *, now: Callable[[], float] = lambda: 0.0, **settings: Any) -> None:
@@ -153,7 +153,7 @@ def test_answers_leave_in_the_order_of_the_requests() -> None:
 
     async def run() -> None:
         first: asyncio.Future[Response] = asyncio.get_running_loop().create_future()
-        scene = Scene(lambda frame: first if bytes(frame[8:]) == b"first" else echo(frame))
+        scene = ListenerHarness(lambda frame: first if bytes(frame[8:]) == b"first" else echo(frame))
         connection, transport = scene.connect()
         connection.data_received(request(body=b"first") + request(body=b"second"))
         await turns()
@@ -173,7 +173,7 @@ def test_only_a_produce_is_started_while_another_request_waits_and_only_behind_a
             started.append(frame[1])
             return first if len(started) == 1 else echo(frame)
 
-        connection, transport = Scene(dispatch).connect()
+        connection, transport = ListenerHarness(dispatch).connect()
         connection.data_received(request(first_key) + request(second_key))
         await asyncio.sleep(1)
         overtaken = len(started) == 2
@@ -200,7 +200,7 @@ def test_the_time_of_a_request_is_counted_by_phase() -> None:
             return first if bytes(frame[8:]) == b"first" else echo(frame)
 
         first: asyncio.Future[Response] = asyncio.get_running_loop().create_future()
-        scene = Scene(dispatch, now=lambda: now)
+        scene = ListenerHarness(dispatch, now=lambda: now)
         connection, _ = scene.connect()
         connection.data_received(request(PRODUCE, b"first") + request(PRODUCE, b"second") + request(METADATA))
         await turns()
@@ -219,7 +219,7 @@ def test_an_empty_answer_is_no_answer() -> None:
     """A produce with acks=0 takes its turn and says nothing."""
 
     async def run() -> None:
-        scene = Scene(lambda frame: Response(()) if frame[1] == PRODUCE else echo(frame))
+        scene = ListenerHarness(lambda frame: Response(()) if frame[1] == PRODUCE else echo(frame))
         connection, transport = scene.connect()
         connection.data_received(request(PRODUCE) + request(body=b"next"))
         assert transport.answers == [request(body=b"next")[4:]]
@@ -237,7 +237,7 @@ def test_so_many_requests_are_in_work_at_once() -> None:
             waiting.append(asyncio.get_running_loop().create_future())
             return waiting[-1]
 
-        scene = Scene(dispatch, pipelined_requests_max=3)
+        scene = ListenerHarness(dispatch, pipelined_requests_max=3)
         connection, transport = scene.connect()
         connection.data_received(request(PRODUCE) * 10)
         await turns()
@@ -258,7 +258,7 @@ def test_responses_that_are_ready_in_one_turn_leave_in_one_write() -> None:
     async def run() -> None:
         waiting = [asyncio.get_running_loop().create_future() for _ in range(4)]
         results = iter(waiting)
-        connection, transport = Scene(lambda _frame: next(results)).connect()
+        connection, transport = ListenerHarness(lambda _frame: next(results)).connect()
         connection.data_received(request(PRODUCE) * 4)
         await turns()
         for number, future in enumerate(waiting[:3]):
@@ -280,7 +280,7 @@ def test_after_a_fetch_nothing_is_started_until_it_has_been_taken() -> None:
             started.append(frame[1])
             return first if frame[1] == PRODUCE else echo(frame)
 
-        connection, transport = Scene(dispatch).connect()
+        connection, transport = ListenerHarness(dispatch).connect()
         connection.data_received(request(PRODUCE) + request(FETCH) * 5)
         await turns()
         assert started == [PRODUCE]
@@ -300,7 +300,7 @@ def test_a_client_that_does_not_read_gets_no_more_work() -> None:
     """Its requests wait, reading stops, and both go on when it reads again."""
 
     async def run() -> None:
-        scene = Scene(lambda _frame: Response((b"y" * 100,)), pipelined_requests_max=4)
+        scene = ListenerHarness(lambda _frame: Response((b"y" * 100,)), pipelined_requests_max=4)
         connection, transport = scene.connect()
         transport.stuck, transport.high = True, 150
         connection.data_received(request() * 20)
@@ -321,7 +321,7 @@ def test_a_client_that_is_faster_than_the_node_is_slowed_down(waits_for: str) ->
 
     async def run() -> None:
         served: list[bytes] = []
-        scene = Scene(recording(served), request_bytes_max=8 << 20, request_bytes_total_max=16 << 20)
+        scene = ListenerHarness(recording(served), request_bytes_max=8 << 20, request_bytes_total_max=16 << 20)
         connection, transport = scene.connect()
         if waits_for == "the client":
             connection.pause_writing()
@@ -343,7 +343,7 @@ def test_a_flood_of_one_client_lets_the_others_in_between() -> None:
 
     async def run() -> None:
         served: list[bytes] = []
-        scene = Scene(recording(served))
+        scene = ListenerHarness(recording(served))
         flood, quiet = scene.connect()[0], scene.connect()[0]
         flood.data_received(request(body=b"flood") * 50)
         quiet.data_received(request(body=b"quiet"))
@@ -367,7 +367,7 @@ def test_many_slow_clients_at_once_do_not_delay_a_quick_one() -> None:
             served.append(name)
             return echo(frame)
 
-        scene = Scene(dispatch, now=lambda: now)
+        scene = ListenerHarness(dispatch, now=lambda: now)
         quick, _ = scene.connect()
         quick.data_received(request(body=b"quick"))
         slow = [scene.connect()[0] for _ in range(5)]
@@ -393,7 +393,7 @@ def test_slow_requests_let_the_others_in_between() -> None:
 
     async def run() -> None:
         served: list[bytes] = []
-        scene = Scene(recording(served), now=lambda: 0.03 * len(served))  # what each request takes
+        scene = ListenerHarness(recording(served), now=lambda: 0.03 * len(served))  # what each request takes
         flood, quiet = scene.connect()[0], scene.connect()[0]
         flood.data_received(request(body=b"flood") * 50)
         quiet.data_received(request(body=b"quiet"))
@@ -419,7 +419,7 @@ def test_an_impossible_size_ends_the_connection(data: bytes) -> None:
     """What follows cannot be told apart, so nothing of it is read."""
 
     async def run() -> None:
-        scene = Scene(echo, request_bytes_max=1024)
+        scene = ListenerHarness(echo, request_bytes_max=1024)
         connection, transport = scene.connect()
         connection.data_received(data)
         assert transport.closed
@@ -444,7 +444,7 @@ def test_what_cannot_be_answered_ends_only_its_connection() -> None:
         return refuse_later() if bytes(frame[8:]) == b"later" else echo(frame)
 
     async def run(body: bytes) -> None:
-        scene = Scene(refuse)
+        scene = ListenerHarness(refuse)
         connection, transport = scene.connect()
         _, other = scene.connect()
         connection.data_received(request() + request(body=body) + request())
@@ -469,7 +469,7 @@ def test_a_failed_disk_ends_the_node() -> None:
         return fail_later()
 
     async def run(body: bytes) -> None:
-        scene = Scene(fail)
+        scene = ListenerHarness(fail)
         scene.connect()[0].data_received(request(body=body))
         await turns()
         assert [str(error) for error in scene.fatal] == ["disk gone"]
@@ -482,7 +482,7 @@ def test_any_request_may_be_large() -> None:
     """What bounds a request is request_bytes_max alone, whatever its API."""
 
     async def run() -> None:
-        connection, transport = Scene(lambda _frame: Response((b"answer",))).connect()
+        connection, transport = ListenerHarness(lambda _frame: Response((b"answer",))).connect()
         connection.data_received(request(METADATA, b"x" * (5 << 20)))
         assert (transport.closed, transport.answers) == (False, [b"answer"])
 
@@ -506,7 +506,7 @@ def test_a_wide_request_is_alone_and_its_frame_is_counted() -> None:
             connection.client.is_alone = True
             return later()
 
-        scene = Scene(dispatch)
+        scene = ListenerHarness(dispatch)
         connection, transport = scene.connect()
         connection.data_received(request(PRODUCE, b"wide" + bytes(1000)) + request(PRODUCE, b"next"))
         await turns()
@@ -525,7 +525,7 @@ def test_so_many_connections_are_open_at_once() -> None:
     """One more is closed at once, and there is room again when one goes."""
 
     async def run() -> None:
-        scene = Scene(echo, connections_max=2)
+        scene = ListenerHarness(echo, connections_max=2)
         first, _ = scene.connect()
         scene.connect()
         _, third = scene.connect()
@@ -543,7 +543,7 @@ def test_an_address_may_have_so_many_connections() -> None:
     """What counts is the setting of the moment, and that of the address before that of all."""
 
     async def run() -> None:
-        scene = Scene(echo)
+        scene = ListenerHarness(echo)
         settings = {"max.connections": "100", "max.connections.per.ip": "2", "max.connections.per.ip.overrides": ""}
         scene.clients.limits = ConnectionLimits(settings.__getitem__)
         first, _ = scene.connect()
@@ -563,7 +563,7 @@ def test_one_client_cannot_fill_the_log(caplog: pytest.LogCaptureFixture) -> Non
     """Each of its frames can be wrong in another way. The reasons of others are still logged."""
 
     async def run() -> None:
-        clients = Scene(echo).clients
+        clients = ListenerHarness(echo).clients
         for size in range(100):
             clients.log_refusal("10.0.0.1", f"frame of {size} bytes")
         clients.log_refusal("10.0.0.2", "it does not use TLS")
@@ -576,7 +576,7 @@ def test_an_ipv4_client_has_the_same_address_on_an_ipv6_socket() -> None:
     """ACLs, quotas and limits for its address would not apply otherwise."""
 
     async def main() -> None:
-        scene = Scene(echo)
+        scene = ListenerHarness(echo)
         connection, transport = scene.listeners.connection(scene.listener), FakeTransport()
         transport.get_extra_info = lambda name: ("::ffff:10.0.0.5", 4, 0, 0)  # type: ignore[method-assign]
         connection.connection_made(transport)  # type: ignore[arg-type]
@@ -589,7 +589,7 @@ def test_half_frames_beyond_the_bound_go_oldest_first() -> None:
     """Many clients with unfinished frames fill the memory for requests: they go, and one that works stays."""
 
     async def run() -> None:
-        scene = Scene(echo, request_bytes_total_max=1 << 20)
+        scene = ListenerHarness(echo, request_bytes_total_max=1 << 20)
         half = struct.pack(">i", 900_000) + bytes(100_000)
         stuck = [scene.connect() for _ in range(20)]
         busy, busy_transport = scene.connect()
@@ -610,7 +610,7 @@ def test_answers_that_nobody_takes_go_oldest_first() -> None:
     """Clients that do not read fill the memory for answers: they go, one that reads stays, and answers become smaller before."""
 
     async def run() -> None:
-        scene = Scene(lambda _frame: Response((bytes(100_000),)), response_bytes_total_max=1 << 20)
+        scene = ListenerHarness(lambda _frame: Response((bytes(100_000),)), response_bytes_total_max=1 << 20)
         clients = scene.clients
         rooms = [clients.answer_room()]
         reader, reading = scene.connect()
@@ -636,7 +636,7 @@ def test_a_slow_reader_counts_as_working() -> None:
     """Who takes a little of its answer at a time is behind one who takes nothing."""
 
     async def run() -> None:
-        scene = Scene(lambda _frame: Response((bytes(300_000),)), response_bytes_total_max=1 << 20)
+        scene = ListenerHarness(lambda _frame: Response((bytes(300_000),)), response_bytes_total_max=1 << 20)
         (slow, slow_transport), (dead, dead_transport) = scene.connect(), scene.connect()
         for connection, transport in ((slow, slow_transport), (dead, dead_transport)):
             transport.stuck = True
@@ -656,7 +656,7 @@ def test_a_silent_connection_is_closed() -> None:
 
     async def run() -> None:
         never: asyncio.Future[Response] = asyncio.get_running_loop().create_future()
-        scene = Scene(lambda frame: never if frame[1] == PRODUCE else Response(()), connection_idle_max_ms=1000)
+        scene = ListenerHarness(lambda frame: never if frame[1] == PRODUCE else Response(()), connection_idle_max_ms=1000)
         loop = asyncio.get_running_loop()
         (silent, gone), (waiting, waits), (heard, stays) = scene.connect(), scene.connect(), scene.connect()
         waiting.data_received(request(PRODUCE))
@@ -676,7 +676,7 @@ def test_produce_requests_without_a_response_are_handled_although_the_client_has
 
     async def scenario():
         served = []
-        connection, transport = Scene(recording(served)).connect()
+        connection, transport = ListenerHarness(recording(served)).connect()
         bodies = [b"%d" % number for number in range(3 * REQUESTS_PER_TURN)]
         connection.data_received(b"".join(request(PRODUCE, body) for body in bodies))
         assert transport.reading
@@ -703,7 +703,7 @@ def test_a_client_that_goes_before_its_work_has_begun() -> None:
                 in_order.set()
             return Response(())
 
-        scene = Scene(lambda _frame: wait())
+        scene = ListenerHarness(lambda _frame: wait())
         connection, transport = scene.connect()
         connection.data_received(request())
         connection.connection_lost(None)
@@ -729,7 +729,7 @@ def test_a_client_that_goes_takes_its_work_along() -> None:
                 raise
             return Response(())
 
-        scene = Scene(lambda _frame: wait(), pipelined_requests_max=1)
+        scene = ListenerHarness(lambda _frame: wait(), pipelined_requests_max=1)
         connection, _ = scene.connect()
         connection.data_received(request() * 3 + b"\x00")
         await turns()

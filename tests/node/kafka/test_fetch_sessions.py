@@ -60,7 +60,7 @@ class FakePartition:
 
 
 @dataclass
-class Stage:
+class FetchSessionHarness:
     """A node with partitions of one topic, and a client of it that has one session."""
 
     count: int = 3
@@ -134,7 +134,7 @@ class Stage:
 
 def test_a_step_tells_only_what_is_new() -> None:
     """The first answer has all; after it come new records, a new start of the log, and errors for as long as they hold."""
-    stage = Stage()
+    stage = FetchSessionHarness()
     assert sorted(stage.ask({0: 0, 1: 0, 2: 0})) == [0, 1, 2]
     assert stage.session_id > 0
     assert stage.ask({}) == {}
@@ -151,7 +151,7 @@ def test_a_step_tells_only_what_is_new() -> None:
 
 def test_a_quiet_partition_is_not_looked_at() -> None:
     """That is what makes a thousand partitions cheap: neither named, nor read, nor told."""
-    stage = Stage(count=1000)
+    stage = FetchSessionHarness(count=1000)
     stage.ask(dict.fromkeys(range(1000), 0))
     stage.ask({})
     before = sum(partition.reads for partition in stage.partitions.values())
@@ -162,7 +162,7 @@ def test_a_quiet_partition_is_not_looked_at() -> None:
 
 def test_partitions_come_and_go() -> None:
     """A step adds what it names and drops what it forgets; with the last one the session ends."""
-    stage = Stage()
+    stage = FetchSessionHarness()
     stage.ask({0: 0})
     assert stage.ask({1: 0}).keys() == {1}
     stage.change(0, end=1)
@@ -175,7 +175,7 @@ def test_partitions_come_and_go() -> None:
 
 def test_errors_of_sessions() -> None:
     """An unknown session, another epoch than the next, and names where the session has ids: each has its code."""
-    stage = Stage()
+    stage = FetchSessionHarness()
     stage.ask({0: 0})
     assert stage.send({}, session_id=stage.session_id + 1).error_code == ErrorCode.fetch_session_id_not_found
     assert stage.send({}, epoch=5).error_code == ErrorCode.invalid_fetch_session_epoch
@@ -186,7 +186,7 @@ def test_errors_of_sessions() -> None:
 @pytest.mark.parametrize(("epoch", "has_session"), [(0, True), (-1, False)])
 def test_a_full_fetch_ends_the_session_before(epoch: int, has_session: bool) -> None:
     """With epoch 0 another begins, with -1 none."""
-    stage = Stage()
+    stage = FetchSessionHarness()
     stage.ask({0: 0})
     before = stage.session_id
     stage.epoch = epoch
@@ -197,7 +197,7 @@ def test_a_full_fetch_ends_the_session_before(epoch: int, has_session: bool) -> 
 
 def test_a_request_by_id_waits_for_its_name() -> None:
     """A topic that is not known yet is an error until it is; another topic's partition under the name is not taken for it."""
-    stage = Stage(version=13)
+    stage = FetchSessionHarness(version=13)
     del stage.names[TOPIC_ID]
     assert stage.ask({0: 0})[0].error_code == ErrorCode.unknown_topic_id
     stage.names[TOPIC_ID] = "t"
@@ -210,7 +210,7 @@ def test_a_request_by_id_waits_for_its_name() -> None:
 
 def test_nobody_starves() -> None:
     """Where an answer has room for one partition only, all get their turn, however busy they are."""
-    stage = Stage(count=5)
+    stage = FetchSessionHarness(count=5)
     offsets = dict.fromkeys(range(5), 0)
     stage.ask(offsets, max_bytes=len(RECORD))
     for index in range(5):
@@ -228,7 +228,7 @@ def test_a_step_waits_for_records() -> None:
     """It is woken by the partition that has them, of a thousand, and looks at that one alone."""
 
     async def main() -> None:
-        stage = Stage(count=1000)
+        stage = FetchSessionHarness(count=1000)
         stage.ask(dict.fromkeys(range(1000), 0))
         stage.ask({})
         before = sum(partition.reads for partition in stage.partitions.values())
@@ -247,7 +247,7 @@ def test_a_fetch_of_very_many_partitions_lets_others_in_between(epoch: int) -> N
     """It answers and waits as any other."""
 
     async def main() -> None:
-        stage = Stage(count=3 * STRUCTS_AT_ONCE_MAX, epoch=epoch)
+        stage = FetchSessionHarness(count=3 * STRUCTS_AT_ONCE_MAX, epoch=epoch)
         stage.services.clock = LoopClock()
         everywhere = dict.fromkeys(stage.partitions, 0)
         others = asyncio.ensure_future(count_served())
@@ -277,7 +277,7 @@ def test_a_waiting_step_ends_with_its_session(ending: str, code: ErrorCode) -> N
     """Who waits in a session that goes, or that went on without him, is told so at once."""
 
     async def main() -> None:
-        stage = Stage()
+        stage = FetchSessionHarness()
         stage.ask({0: 0})
         waiting = asyncio.ensure_future(stage.send({}, wait_ms=500_000))
         await asyncio.sleep(0.1)
@@ -295,7 +295,7 @@ def test_a_waiting_step_ends_with_its_session(ending: str, code: ErrorCode) -> N
 @given(st.data())
 def test_with_a_session_as_without(data: st.DataObject) -> None:
     """After any history, a client that believes what its session told it knows what a full fetch would tell."""
-    stage = Stage(count=3)
+    stage = FetchSessionHarness(count=3)
     view = {index: _seen(one) for index, one in stage.ask({0: 0, 1: 0, 2: 0}).items()}
     offsets = {0: 0, 1: 0, 2: 0}
     for _ in range(data.draw(st.integers(1, 12))):
@@ -317,7 +317,7 @@ def _seen(one: FetchedPartition) -> tuple[Any, ...]:
     return one.high_watermark, one.last_stable_offset, one.log_start_offset, len(one.records)
 
 
-def _change_something(data: st.DataObject, stage: Stage) -> None:
+def _change_something(data: st.DataObject, stage: FetchSessionHarness) -> None:
     index = data.draw(st.integers(0, 2))
     partition = stage.partitions[index]
     match data.draw(st.sampled_from(["append", "delete", "break", "nothing"])):
@@ -394,7 +394,7 @@ def test_partitions_of_all_sessions_are_bounded() -> None:
 
 def test_without_places_there_are_no_sessions() -> None:
     """A full fetch is then answered with session 0, and the client names all partitions each time."""
-    stage = Stage(sessions_max=0)
+    stage = FetchSessionHarness(sessions_max=0)
     assert stage.ask({0: 0}).keys() == {0}
     assert stage.session_id == 0
 

@@ -24,7 +24,7 @@ from quorumlog.wire.ids import TopicPartition
 from quorumlog.wire.packed_fetch import decode_packed_fetch
 from tests.fakes.virtual_time import run
 from tests.node.features.shares.stage import Queue
-from tests.node.handlers.stage import Stage
+from tests.node.handlers.stage import NodeHarness
 from tests.partitions.stage import batch_of
 from tests.sorting import slow_except
 
@@ -45,7 +45,7 @@ def request_of(wanted, ids=ANY_ID, **fields):
     return {"max_wait_ms": 0, "min_bytes": 1, "max_bytes": 10_000, "session_epoch": -1, "topics": topics} | fields
 
 
-class Scene(Queue):
+class RepeatedFetchHarness(Queue):
     async def fetch(self, version, body):
         topics = (await self.ask(ApiKey.FETCH, version, body))["responses"]
         found = [(str(topic.get("topic") or topic["topic_id"]), one) for topic in topics for one in topic["partitions"]]
@@ -95,9 +95,9 @@ class Scene(Queue):
 
 @asynccontextmanager
 async def scene_with(partitions):
-    stage = Stage(authorization="acl", allow_everyone_if_no_acl_found="true")
+    stage = NodeHarness(authorization="acl", allow_everyone_if_no_acl_found="true")
     await stage.start()
-    scene = Scene(stage)
+    scene = RepeatedFetchHarness(stage)
     scene.ids = {topic: await scene.create(topic, partitions) for topic in "ab"}
     yield scene
     await stage.node.stop()

@@ -52,7 +52,7 @@ class Meter:
         return 0
 
 
-class Scene:
+class QuotaHarness:
     """Connections to one node with a quota."""
 
     def __init__(self, handle: Callable[[Any, Call], Any], key: int, **limits: float) -> None:
@@ -102,7 +102,7 @@ def test_a_producer_that_is_too_fast_pauses() -> None:
     """Its response comes at once and says for how long nothing more is read. Other clients are not affected."""
 
     async def main() -> None:
-        scene = Scene(produced, PRODUCE, producer_byte_rate=1000.0)
+        scene = QuotaHarness(produced, PRODUCE, producer_byte_rate=1000.0)
         (noisy, its_transport), (quiet, other_transport) = scene.connect(), scene.connect()
         noisy.data_received(scene.request(of_bytes(20_000)) * 2)  # twice the quota of ten seconds
         quiet.data_received(scene.request(of_bytes(100), client_id="quiet"))
@@ -126,7 +126,7 @@ def test_others_have_precedence_over_a_burst() -> None:
     """A client may use its reserve. But then the event loop handles one request of it at a time, and others in between."""
 
     async def main() -> None:
-        scene = Scene(produced, PRODUCE, producer_byte_rate=1000.0)
+        scene = QuotaHarness(produced, PRODUCE, producer_byte_rate=1000.0)
         (fast, its_transport), (slow, other_transport) = scene.connect(), scene.connect()
         fast.data_received(scene.request(of_bytes(2_000)))
         slow.data_received(scene.request(of_bytes(100), client_id="quiet"))
@@ -146,7 +146,7 @@ def test_a_mistaken_quota_can_be_corrected() -> None:
     """A change of quotas closes connections that would pause for hours. Short pauses go on."""
 
     async def main() -> None:
-        scene = Scene(produced, PRODUCE, producer_byte_rate=1.0)
+        scene = QuotaHarness(produced, PRODUCE, producer_byte_rate=1.0)
         (stopped, its_transport), (other, other_transport) = scene.connect(), scene.connect()
         stopped.data_received(scene.request(of_bytes(20_000)))
         other.client.throttled_until = 5.0
@@ -166,7 +166,7 @@ def test_a_consumer_pauses_after_its_records() -> None:
     async def main() -> None:
         partition = FetchedPartition(0, records=(bytes(15_000),))
         response = FetchResponse((FetchedTopic("t", NO_TOPIC_ID, (partition,)),))
-        scene = Scene(lambda *_: None, FETCH, consumer_byte_rate=1000.0)
+        scene = QuotaHarness(lambda *_: None, FETCH, consumer_byte_rate=1000.0)
         call = Call(VERSION, None, "noisy", scene.connect()[0].client)
         answered = scene.throttling.handle(FETCH, call, 0, lambda: response)
         assert answered == replace(response, throttle_time_ms=5_000)
@@ -186,7 +186,7 @@ def test_the_time_of_handlers_counts_but_not_their_waits() -> None:
             scene.meter.spent_s += 1
             return {"brokers": [], "topics": []}
 
-        scene = Scene(work, METADATA, request_percentage=19.0)
+        scene = QuotaHarness(work, METADATA, request_percentage=19.0)
         connection, transport = scene.connect()
         connection.data_received(scene.request({"topics": []}))
         await asyncio.sleep(3601)
@@ -200,7 +200,7 @@ def test_an_address_that_connects_too_often_is_held_and_closed() -> None:
     """Nothing is read from the connection, and it is closed later. When the earlier ones are long ago, the next one is served."""
 
     async def main() -> None:
-        scene = Scene(produced, PRODUCE, connection_creation_rate=1.0)
+        scene = QuotaHarness(produced, PRODUCE, connection_creation_rate=1.0)
         served = [scene.connect()[1] for _ in range(10)]
         late = scene.connect()[1]
         await turns()
@@ -220,7 +220,7 @@ def test_few_connections_are_held(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(clients, "HELD_MAX", 5)
 
     async def main() -> None:
-        scene = Scene(produced, PRODUCE, connection_creation_rate=1.0)
+        scene = QuotaHarness(produced, PRODUCE, connection_creation_rate=1.0)
         transports = [scene.connect()[1] for _ in range(50)]
         assert sum(not transport.closed for transport in transports) == 10 + 5
         await asyncio.sleep(2)

@@ -12,7 +12,7 @@ from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption,
 from quorumlog.node.config import ConfigError
 from quorumlog.node.kafka.tls.certificates import Certificates
 from tests.node.certificates import Files
-from tests.node.kafka.test_tls_port import Stage
+from tests.node.kafka.test_tls_port import TlsListenerHarness
 
 NOW = datetime.datetime.now(datetime.UTC).replace(microsecond=0)
 KEYS = {name: ec.generate_private_key(ec.SECP256R1()) for name in ("root", "issuing", "leaf")}
@@ -32,7 +32,7 @@ def pem(name, issuer, days):
 
 def test_an_intermediate_authority_alone_admits_its_clients_and_no_others(tmp_path):
     (tmp_path / "trusted.pem").write_bytes(pem("issuing", "root", 100))
-    stage = Stage(tmp_path, tls_client_auth="required", tls_ca_file=str(tmp_path / "trusted.pem"))
+    stage = TlsListenerHarness(tmp_path, tls_client_auth="required", tls_ca_file=str(tmp_path / "trusted.pem"))
     file = tmp_path / "client.pem"
 
     async def scene(stage):
@@ -48,7 +48,7 @@ def test_each_certificate_of_the_chain_is_watched(tmp_path):
     own, trusted = tmp_path / "own.pem", tmp_path / "trusted.pem"
     own.write_bytes(pem("leaf", "issuing", 700) + pem("issuing", "root", 2) + KEY_PEM)
     trusted.write_bytes(pem("root", "root", 900) + pem("root", "root", 1))
-    stage = Stage(tmp_path, tls_certificate_file=str(own), tls_key_file=str(own), tls_ca_file=str(trusted))
+    stage = TlsListenerHarness(tmp_path, tls_certificate_file=str(own), tls_key_file=str(own), tls_ca_file=str(trusted))
     certificates = Certificates(stage.config)
     assert certificates.expiries() == {
         "clients": after(700).timestamp(),
@@ -62,7 +62,9 @@ def config_with(directory, own, trusted):
     files = {"tls_certificate_file": own, "tls_key_file": KEY_PEM, "tls_ca_file": trusted}
     for setting, content in files.items():
         (directory / setting).write_bytes(content)
-    return Stage(directory, tls_client_auth="required", **{setting: str(directory / setting) for setting in files}).config
+    return TlsListenerHarness(
+        directory, tls_client_auth="required", **{setting: str(directory / setting) for setting in files}
+    ).config
 
 
 def test_an_old_authority_in_a_bundle_does_not_hide_the_expiry_of_the_own_certificate(tmp_path):

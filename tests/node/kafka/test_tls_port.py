@@ -43,7 +43,7 @@ async def answer_in(reader: asyncio.StreamReader) -> bytes:
     return await reader.readexactly(int.from_bytes(await reader.readexactly(4), "big"))
 
 
-class Stage:
+class TlsListenerHarness:
     """One TLS listener."""
 
     def __init__(self, folder: Path, **settings: str) -> None:
@@ -57,7 +57,7 @@ class Stage:
         self.results: list[tuple[str, str, bool]] = []
         self.config: NodeConfig = load_config(environment={}, overrides=self.settings)
 
-    def play(self, scene: Callable[["Stage"], Awaitable[None]]) -> None:
+    def play(self, scene: Callable[["TlsListenerHarness"], Awaitable[None]]) -> None:
         async def main() -> None:
             self.clients = Clients(self.config)
             fatal: list[BaseException] = []
@@ -104,11 +104,13 @@ class Stage:
 
 def test_a_certificate_names_its_client(tmp_path: Path) -> None:
     """By the rules; a client without a certificate, or with another authority's, is refused if one is required."""
-    stage = Stage(tmp_path, tls_client_auth="required", tls_principal_mapping_rules="RULE:^CN=(.*?),OU=Shop.*$/$1/U,DEFAULT")
+    stage = TlsListenerHarness(
+        tmp_path, tls_client_auth="required", tls_principal_mapping_rules="RULE:^CN=(.*?),OU=Shop.*$/$1/U,DEFAULT"
+    )
     alice = stage.authority.pair("alice", [(NameOID.ORGANIZATIONAL_UNIT_NAME, "Shop"), (NameOID.COMMON_NAME, "alice")])
     stranger = Authority(tmp_path / "strangers").pair("alice")
 
-    async def scene(stage: Stage) -> None:
+    async def scene(stage: TlsListenerHarness) -> None:
         assert await stage.ask(stage.client_context(alice)) == b"User:ALICE"
         assert await stage.ask(stage.client_context(stage.server)) == b"User:CN=server"
         assert await stage.ask(stage.client_context()) == b""
@@ -121,11 +123,11 @@ def test_a_certificate_names_its_client(tmp_path: Path) -> None:
 def test_a_client_without_a_certificate_is_anonymous_if_none_is_required(tmp_path: Path) -> None:
     """Also where one is requested."""
 
-    async def scene(stage: Stage) -> None:
+    async def scene(stage: TlsListenerHarness) -> None:
         assert await stage.ask(stage.client_context()) == b"User:ANONYMOUS"
 
-    Stage(tmp_path, tls_client_auth="requested").play(scene)
-    Stage(tmp_path / "other").play(scene)
+    TlsListenerHarness(tmp_path, tls_client_auth="requested").play(scene)
+    TlsListenerHarness(tmp_path / "other").play(scene)
 
 
 def test_a_large_response_that_is_not_read_is_counted(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -133,7 +135,7 @@ def test_a_large_response_that_is_not_read_is_counted(tmp_path: Path, monkeypatc
     size = 12 << 20
     monkeypatch.setattr(NamingDispatcher, "dispatch", lambda *_: Response((bytes(1000), bytes(size))))
 
-    async def scene(stage: Stage) -> None:
+    async def scene(stage: TlsListenerHarness) -> None:
         reader, writer = await asyncio.open_connection("127.0.0.1", stage.port, ssl=stage.client_context())
         writer.write(FRAME)
         await reader.readexactly(1)
@@ -145,7 +147,7 @@ def test_a_large_response_that_is_not_read_is_counted(tmp_path: Path, monkeypatc
         assert stage.clients.answers.bytes == 0
         writer.transport.abort()
 
-    Stage(tmp_path).play(scene)
+    TlsListenerHarness(tmp_path).play(scene)
 
 
 def ask_twice(port: int, context: ssl.SSLContext) -> list[tuple[bool, bytes]]:
@@ -165,11 +167,11 @@ def ask_twice(port: int, context: ssl.SSLContext) -> list[tuple[bool, bytes]]:
 @pytest.mark.parametrize("version", [ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3])
 def test_a_resumed_session_belongs_to_the_same_client(tmp_path: Path, version: ssl.TLSVersion) -> None:
     """Java's clients resume sessions. They send no certificate then."""
-    stage = Stage(tmp_path, tls_client_auth="required")
+    stage = TlsListenerHarness(tmp_path, tls_client_auth="required")
     context = stage.client_context(stage.authority.pair("alice"))
     context.maximum_version = version
 
-    async def scene(stage: Stage) -> None:
+    async def scene(stage: TlsListenerHarness) -> None:
         found = await asyncio.to_thread(ask_twice, stage.port, context)
         assert found == [(False, b"User:CN=alice"), (True, b"User:CN=alice")]
 
@@ -185,7 +187,7 @@ def test_the_log_says_why_a_client_failed(tmp_path: Path, caplog: pytest.LogCapt
     """A client without TLS, one that does not trust the node, and one that hangs up."""
     caplog.set_level(logging.WARNING)
 
-    async def scene(stage: Stage) -> None:
+    async def scene(stage: TlsListenerHarness) -> None:
         assert await stage.ask(None) == b""
         with pytest.raises(ssl.SSLError):
             await asyncio.to_thread(connect_without_trust, stage.port)
@@ -195,7 +197,7 @@ def test_the_log_says_why_a_client_failed(tmp_path: Path, caplog: pytest.LogCapt
             await asyncio.sleep(0.001)
         await stage.quiet()
 
-    Stage(tmp_path).play(scene)
+    TlsListenerHarness(tmp_path).play(scene)
     assert "does not use TLS" in caplog.text
     assert "does not trust" in caplog.text
 
@@ -205,12 +207,12 @@ def test_all_addresses_of_a_name_are_served(tmp_path: Path, monkeypatch: pytest.
     """As on a port without TLS: a client may take any of them. The first one chooses the port, so it is the busy one."""
     monkeypatch.setattr(listeners_module, "addresses_of", lambda _host: ["127.0.0.1", "127.0.0.2"])
 
-    async def scene(stage: Stage) -> None:
+    async def scene(stage: TlsListenerHarness) -> None:
         assert await stage.ask(stage.client_context()) == b"User:ANONYMOUS"
         _, writer = await asyncio.open_connection("127.0.0.2", stage.port)
         writer.close()
 
-    Stage(tmp_path).play(scene)
+    TlsListenerHarness(tmp_path).play(scene)
 
 
 def test_clients_count_during_their_handshake(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -218,7 +220,7 @@ def test_clients_count_during_their_handshake(tmp_path: Path, monkeypatch: pytes
     monkeypatch.setattr(tls_port, "HANDSHAKES_MAX", 3)
     monkeypatch.setattr(tls_port, "HANDSHAKE_TIMEOUT_S", 2 * TIMEOUT_S)
 
-    async def scene(stage: Stage) -> None:
+    async def scene(stage: TlsListenerHarness) -> None:
         silent = [await asyncio.open_connection("127.0.0.1", stage.port) for _ in range(4)]
         assert await silent[0][0].read() == b""
         assert len(stage.clients.connections) <= 3
@@ -231,30 +233,30 @@ def test_clients_count_during_their_handshake(tmp_path: Path, monkeypatch: pytes
         await stage.quiet()
         assert stage.clients.limits._by_address == {}
 
-    Stage(tmp_path).play(scene)
+    TlsListenerHarness(tmp_path).play(scene)
 
 
 def test_handshakes_begin_one_after_the_other(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Hundreds at once would keep other clients waiting."""
     monkeypatch.setattr(tls_port, "HANDSHAKE_INTERVAL_S", 0.05)
 
-    async def scene(stage: Stage) -> None:
+    async def scene(stage: TlsListenerHarness) -> None:
         started = asyncio.get_running_loop().time()
         assert await asyncio.gather(*(stage.ask(stage.client_context()) for _ in range(5))) == [b"User:ANONYMOUS"] * 5
         assert asyncio.get_running_loop().time() - started >= 4 * 0.05
 
-    Stage(tmp_path).play(scene)
+    TlsListenerHarness(tmp_path).play(scene)
 
 
 def test_new_files_take_effect_and_broken_ones_do_not(tmp_path: Path) -> None:
     """New connections get the new certificate, and are judged by the new authority. Older connections go on."""
-    stage = Stage(tmp_path, tls_client_auth="required")
+    stage = TlsListenerHarness(tmp_path, tls_client_auth="required")
     old = stage.client_context(stage.server)
     successor = Authority(tmp_path / "successor")
     alice = successor.pair("alice")
     new = successor.pair("new")
 
-    async def scene(stage: Stage) -> None:
+    async def scene(stage: TlsListenerHarness) -> None:
         reader, writer = await asyncio.open_connection("127.0.0.1", stage.port, ssl=old, server_hostname="localhost")
         stage.server.certificate.write_bytes(b"-----BEGIN")
         stage.tls.refresh()
@@ -276,7 +278,7 @@ def test_new_files_take_effect_and_broken_ones_do_not(tmp_path: Path) -> None:
 @pytest.mark.parametrize("version", [ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3])
 def test_a_refused_client_receives_an_alert(tmp_path: Path, version: ssl.TLSVersion) -> None:
     """Also if it sends a request first. A client that stays after the alert is disconnected."""
-    stage = Stage(tmp_path, tls_client_auth="required")
+    stage = TlsListenerHarness(tmp_path, tls_client_auth="required")
     stranger = Authority(tmp_path / "strangers").pair("alice")
 
     def request(connection: ssl.SSLSocket) -> None:
@@ -284,7 +286,7 @@ def test_a_refused_client_receives_an_alert(tmp_path: Path, version: ssl.TLSVers
         connection.sendall(FRAME)
         connection.recv(1)
 
-    async def scene(stage: Stage) -> None:
+    async def scene(stage: TlsListenerHarness) -> None:
         for files in (None, stranger):
             context = stage.client_context(files)
             context.maximum_version = version

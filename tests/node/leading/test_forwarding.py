@@ -11,13 +11,13 @@ from quorumlog.wire.ids import TopicPartition
 from quorumlog.wire.records.record import Record, build_batch
 from tests.fakes.virtual_time import run
 from tests.node.features.test_audit_topic import Link
-from tests.node.handlers.stage import Stage
+from tests.node.handlers.stage import NodeHarness
 
 
 @pytest.mark.parametrize("sender", [1, 2])
 def test_a_batch_is_answered_with_its_offset_or_with_the_reason(sender: int) -> None:
     async def main() -> None:
-        stage = Stage()
+        stage = NodeHarness()
         await stage.start()
         await stage.node.controller_client.request(CreateTopics((NewTopic("t", 1, 1),)), timeout_s=5.0)
         node, link, tp = stage.node, Link(stage), TopicPartition("t", 0)

@@ -11,7 +11,7 @@ from quorumlog.wire.ids import TopicPartition
 from quorumlog.wire.records.record import Record, build_batch
 from tests.fakes.virtual_time import run
 from tests.node.features.test_audit_topic import Link
-from tests.node.handlers.stage import Stage
+from tests.node.handlers.stage import NodeHarness
 from tests.node.handlers.test_all_apis import create
 
 
@@ -19,7 +19,7 @@ def test_a_scan_of_one_leader_epoch_stops_when_the_node_leads_in_a_later_one() -
     """Another node may have led in between, and the log may have been truncated. A scan without an epoch continues."""
 
     async def main() -> None:
-        stage, tp = Stage(), TopicPartition("t", 0)
+        stage, tp = NodeHarness(), TopicPartition("t", 0)
         await stage.start()
         await create(stage, "t")
         node, partition = stage.node, stage.node.replicas.partitions[tp]

@@ -13,7 +13,7 @@ from quorumlog.node.replication.isr_updates import IsrUpdates
 from quorumlog.node.replication.schedule import Changes
 from quorumlog.partitions.partition import Role
 from tests.fakes.clock import SimClock
-from tests.node.replication.test_streams import Stage, image_of, play
+from tests.node.replication.test_streams import ReplicaStreamHarness, image_of, play
 from tests.partitions.stage import state_of
 
 MIB = 1 << 20
@@ -75,7 +75,7 @@ def test_a_compaction_needs_room_for_what_it_writes() -> None:
 def test_a_follower_without_room_has_its_leader_pause() -> None:
     """It is to leave the ISR as soon as a record would wait for it, and gets all when there is room again."""
 
-    async def script(stage: Stage) -> None:
+    async def script(stage: ReplicaStreamHarness) -> None:
         volume = Measured(1000 * MIB, 500 * MIB)
         space = stage.follower.space = DiskSpace(volume)
         space.on_low = stage.follower.follower_side.on_low_space

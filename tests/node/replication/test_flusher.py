@@ -27,7 +27,7 @@ class FakeStore:
 class FakeDisk:
     """`gate` holds its syncs back."""
 
-    def __init__(self, stage: "Stage") -> None:
+    def __init__(self, stage: "FlusherHarness") -> None:
         self._stage = stage
 
     def sync_all(self, files: list[str], _directories: list[str]) -> None:
@@ -42,7 +42,7 @@ class FakeDisk:
 class FakeFlush:
     """One partition's part of a round."""
 
-    def __init__(self, stage: "Stage", name: str) -> None:
+    def __init__(self, stage: "FlusherHarness", name: str) -> None:
         self._stage, self._name = stage, name
         self.disk, self.files, self.directories, self.store = FakeDisk(stage), [name], list[str](), None
         self.unneeded = self.tail = None
@@ -53,7 +53,7 @@ class FakeFlush:
 
 
 class FakePartition:
-    def __init__(self, stage: "Stage", name: str) -> None:
+    def __init__(self, stage: "FlusherHarness", name: str) -> None:
         self._stage, self.name = stage, name
         self.is_due = True
         self.flushes = self
@@ -67,7 +67,7 @@ class FakePartition:
         return True
 
 
-class Stage:
+class FlusherHarness:
     def __init__(self) -> None:
         self.events: list[str] = []
         self.fatal: list[BaseException] = []
@@ -97,9 +97,9 @@ class Stage:
         return FakePartition(self, name)
 
 
-def play(script: Callable[[Stage], Any]) -> None:
+def play(script: Callable[[FlusherHarness], Any]) -> None:
     async def main() -> None:
-        await script(Stage())
+        await script(FlusherHarness())
 
     asyncio.run(main())
 
@@ -107,7 +107,7 @@ def play(script: Callable[[Stage], Any]) -> None:
 def test_one_round_serves_all_who_are_dirty() -> None:
     """Every file is synced before any checkpoint may speak of it, one write for all, and then each is told."""
 
-    async def script(stage: Stage) -> None:
+    async def script(stage: FlusherHarness) -> None:
         a, b = stage.partition("a"), stage.partition("b")
         for partition in (a, b, a):
             stage.flusher.mark(partition)
@@ -125,7 +125,7 @@ def test_one_round_serves_all_who_are_dirty() -> None:
 def test_what_becomes_dirty_meanwhile_is_for_the_next_round() -> None:
     """Its bytes may have come too late for the sync that runs."""
 
-    async def script(stage: Stage) -> None:
+    async def script(stage: FlusherHarness) -> None:
         a, b = stage.partition("a"), stage.partition("b")
         stage.gate.clear()
         stage.flusher.mark(a)
@@ -146,7 +146,7 @@ def test_what_becomes_dirty_meanwhile_is_for_the_next_round() -> None:
 def test_what_is_told_may_make_dirty_again() -> None:
     """A partition that is marked while it hears of its round gets another."""
 
-    async def script(stage: Stage) -> None:
+    async def script(stage: FlusherHarness) -> None:
         a = stage.partition("a")
 
         def once_more(partition: Any) -> None:
@@ -164,7 +164,7 @@ def test_what_is_told_may_make_dirty_again() -> None:
 def test_whoever_is_forgotten_is_not_begun() -> None:
     """And once the round that runs is over, nobody holds its files any more."""
 
-    async def script(stage: Stage) -> None:
+    async def script(stage: FlusherHarness) -> None:
         a, b = stage.partition("a"), stage.partition("b")
         stage.gate.clear()
         stage.flusher.mark(a)
@@ -187,7 +187,7 @@ def test_whoever_is_forgotten_is_not_begun() -> None:
 def test_a_round_that_has_nothing_left_to_do_is_over_too() -> None:
     """A deletion waits for it, and no other partition may become dirty for a long time."""
 
-    async def script(stage: Stage) -> None:
+    async def script(stage: FlusherHarness) -> None:
         a = stage.partition("a")
         stage.flusher.mark(a)
         stage.flusher.forget(a)
@@ -200,7 +200,7 @@ def test_a_round_that_has_nothing_left_to_do_is_over_too() -> None:
 def test_nothing_to_sync_is_no_round_of_the_disk() -> None:
     """A partition that was synced by others meanwhile costs nothing."""
 
-    async def script(stage: Stage) -> None:
+    async def script(stage: FlusherHarness) -> None:
         a = stage.partition("a")
         a.is_due = False
         stage.flusher.mark(a)
@@ -213,7 +213,7 @@ def test_nothing_to_sync_is_no_round_of_the_disk() -> None:
 def test_checkpoints_are_written_now_and_then() -> None:
     """One write tells of all partitions that were flushed since the last, by the newest flush of each."""
 
-    async def script(stage: Stage) -> None:
+    async def script(stage: FlusherHarness) -> None:
         a, b = stage.partition("a"), stage.partition("b")
         for partition in (a, a, b):
             stage.flusher.mark(partition)
@@ -231,7 +231,7 @@ def test_checkpoints_are_written_now_and_then() -> None:
 def test_what_is_written_last_has_a_checkpoint_soon() -> None:
     """Though nothing becomes dirty any more."""
 
-    async def script(stage: Stage) -> None:
+    async def script(stage: FlusherHarness) -> None:
         a = stage.partition("a")
         for _ in range(2):
             stage.flusher.mark(a)
@@ -248,7 +248,7 @@ def test_what_is_written_last_has_a_checkpoint_soon() -> None:
 def test_nothing_is_written_of_whoever_is_forgotten() -> None:
     """The topic may have been made anew, and a checkpoint would vouch for records of the old one."""
 
-    async def script(stage: Stage) -> None:
+    async def script(stage: FlusherHarness) -> None:
         a, b = stage.partition("a"), stage.partition("b")
         for partition in (a, b, a):
             stage.flusher.mark(partition)
@@ -266,7 +266,7 @@ def test_nothing_is_written_of_whoever_is_forgotten() -> None:
 def test_the_store_is_synced_now_and_then() -> None:
     """So that a power cut takes no more than a second of checkpoints."""
 
-    async def script(stage: Stage) -> None:
+    async def script(stage: FlusherHarness) -> None:
         for _ in range(3):
             stage.flusher.mark(stage.partition("a"))
             await stage.idle()
@@ -280,7 +280,7 @@ def test_the_store_is_synced_now_and_then() -> None:
 def test_a_sync_that_fails_ends_the_node() -> None:
     """Nobody knows what the disk holds then: nothing is told, nothing is written."""
 
-    async def script(stage: Stage) -> None:
+    async def script(stage: FlusherHarness) -> None:
         stage.error = StorageError("no more disk")
         stage.flusher.mark(stage.partition("a"))
         await stage.idle()

@@ -101,7 +101,7 @@ class FakeController:
         return IsrResult(one.topic_id, one.partition, self.code, "so", state((1, 2, 3), isr=one.new_isr) if accepted else None)
 
 
-class Stage:
+class IsrHarness:
     """Node 1, in broker epoch 7, leads some of three partitions."""
 
     def __init__(self) -> None:
@@ -136,9 +136,9 @@ class Stage:
         return [[(one.partition, one.new_isr) for one in request.partitions] for request in asked]
 
 
-def play(script: Callable[[Stage], Awaitable[None]]) -> None:
+def play(script: Callable[[IsrHarness], Awaitable[None]]) -> None:
     async def main() -> None:
-        stage = Stage()
+        stage = IsrHarness()
         await script(stage)
         await stage.updates.close()
         assert not stage.fatal
@@ -149,7 +149,7 @@ def play(script: Callable[[Stage], Awaitable[None]]) -> None:
 def test_all_wishes_go_in_one_request() -> None:
     """With the epochs that the controller judges by; partitions that wish nothing, or follow, are left out."""
 
-    async def script(stage: Stage) -> None:
+    async def script(stage: IsrHarness) -> None:
         stage.partitions[0].wanted = (1, 2, 3)
         stage.partitions[1].wanted = (1, 3)
         stage.partitions[1].status.role = Role.FOLLOWER
@@ -169,7 +169,7 @@ def test_all_wishes_go_in_one_request() -> None:
 def test_nobody_is_proposed_whom_the_controller_would_refuse() -> None:
     """Who is fenced, unknown or about to stop; as soon as it is live it is proposed."""
 
-    async def script(stage: Stage) -> None:
+    async def script(stage: IsrHarness) -> None:
         stage.cluster.publish(image_of([1, 2, broker_record(3, 3, fenced=True)]), None)
         stage.partitions[0].wanted = (1, 2, 3)
         stage.partitions[1].wanted = (1, 2, 9)
@@ -186,7 +186,7 @@ def test_nobody_is_proposed_whom_the_controller_would_refuse() -> None:
 def test_nothing_is_asked_before_we_are_registered() -> None:
     """The controller would refuse it."""
 
-    async def script(stage: Stage) -> None:
+    async def script(stage: IsrHarness) -> None:
         stage.session.broker_epoch = -1
         stage.partitions[0].wanted = (1,)
         await asyncio.sleep(1)
@@ -210,7 +210,7 @@ def test_nothing_is_asked_before_we_are_registered() -> None:
 def test_only_a_final_refusal_ends_the_counting_of_a_proposal(code: ErrorCode, refused: int) -> None:
     """One for a stale epoch may answer a repeat of a proposal that was committed."""
 
-    async def script(stage: Stage) -> None:
+    async def script(stage: IsrHarness) -> None:
         stage.controller.code = code
         stage.partitions[0].wanted = (1, 2, 3)
         await asyncio.sleep(0.5)
@@ -222,7 +222,7 @@ def test_only_a_final_refusal_ends_the_counting_of_a_proposal(code: ErrorCode, r
 def test_no_answer_is_no_refusal() -> None:
     """The change may still be committed; the partition decides when to propose again, and then it is."""
 
-    async def script(stage: Stage) -> None:
+    async def script(stage: IsrHarness) -> None:
         stage.controller.unreachable = True
         stage.partitions[0].wanted = (1, 2, 3)
         await asyncio.sleep(0.5)
@@ -238,7 +238,7 @@ def test_no_answer_is_no_refusal() -> None:
 def test_a_request_has_so_many_proposals() -> None:
     """The others come with the next one."""
 
-    async def script(stage: Stage) -> None:
+    async def script(stage: IsrHarness) -> None:
         stage.changes.part_size = 2
         for partition in stage.partitions:
             partition.wanted = (1,)
@@ -251,7 +251,7 @@ def test_a_request_has_so_many_proposals() -> None:
 def test_damage_is_reported_until_it_is_heard() -> None:
     """A lost report is sent again; where no other replica is complete it is told again later, since one may come back."""
 
-    async def script(stage: Stage) -> None:
+    async def script(stage: IsrHarness) -> None:
         stage.controller.unreachable = True
         stage.replicas.repairs.unreported[stage.partitions[1]] = None
         await asyncio.sleep(0.5)
@@ -277,7 +277,7 @@ def test_damage_is_reported_until_it_is_heard() -> None:
 def test_many_partitions_are_searched_less_often(partitions: int, rounds: int) -> None:
     """After a search that has found something, the next one follows in the next round."""
 
-    async def script(stage: Stage) -> None:
+    async def script(stage: IsrHarness) -> None:
         stage.replicas.by_id.update({(TOPIC_ID, index): FakePartition(index) for index in range(3, partitions)})
         stage.changes.note_all()
         await asyncio.sleep(1.5 * INTERVAL_S)
@@ -295,7 +295,7 @@ def test_many_partitions_are_searched_less_often(partitions: int, rounds: int) -
 def test_no_round_is_skipped_after_the_state_of_a_broker_has_changed() -> None:
     """A node that has returned would otherwise wait for up to ten rounds."""
 
-    async def script(stage: Stage) -> None:
+    async def script(stage: IsrHarness) -> None:
         stage.replicas.by_id.update({(TOPIC_ID, index): FakePartition(index) for index in range(3, 5_000)})
         stage.changes.note_all()
         stage.cluster.publish(image_of([1, 2, broker_record(3, 3, fenced=True)]), None)
@@ -310,7 +310,7 @@ def test_no_round_is_skipped_after_the_state_of_a_broker_has_changed() -> None:
 
 
 def test_a_node_on_probation_joins_only_a_set_that_needs_it() -> None:
-    async def script(stage: Stage) -> None:
+    async def script(stage: IsrHarness) -> None:
         slow = structs.replace(broker_record(3, 3), probation=Evidence(1, Symptom.ACKNOWLEDGMENTS, 250, 50))
         stage.cluster.publish(image_of((1, 2, slow), [state((1, 2, 3), partition=index) for index in range(3)]), None)
         whole, shrunk, shrinking = stage.partitions
@@ -329,7 +329,7 @@ def test_a_node_on_probation_joins_only_a_set_that_needs_it() -> None:
 def test_a_settled_partition_is_checked_only_after_a_change(cause: str) -> None:
     """Also while one of its replicas is down. The check comes no later than if the rounds had continued."""
 
-    async def script(stage: Stage) -> None:
+    async def script(stage: IsrHarness) -> None:
         stage.cluster.publish(image_of([1, 2, broker_record(3, 3, fenced=True)], [state((1, 2, 3))]), None)
         for partition in stage.partitions:
             partition.complete = (1, 2)

@@ -17,7 +17,7 @@ from tests.fakes.virtual_time import LoopClock, run
 from tests.partitions.stage import TOPIC_ID, Host, send
 
 
-class Stage:
+class LoadReportHarness:
     """One partition that this node leads, its session, and the controller."""
 
     def __init__(self) -> None:
@@ -44,7 +44,7 @@ def test_reports_follow_the_controller() -> None:
     """Nothing is sent without a session; a failed report is repeated soon; a new controller does not wait."""
 
     async def main() -> None:
-        stage = Stage()
+        stage = LoadReportHarness()
         task = asyncio.create_task(stage.reports.run())
         await asyncio.sleep(3)
         assert not stage.received
@@ -67,7 +67,7 @@ def test_traffic_is_measured_over_some_seconds() -> None:
     """The first report does not know it. Then it is the size of the new records by the time between two reports."""
 
     async def main() -> None:
-        stage = Stage()
+        stage = LoadReportHarness()
         stage.session.is_fresh = True
         task = asyncio.create_task(stage.reports.run())
         await asyncio.sleep(1)
@@ -87,7 +87,7 @@ def test_traffic_is_measured_over_some_seconds() -> None:
 @pytest.mark.parametrize(("level", "parts"), [(SERVICES, [(2, True), (2, True), (1, False)]), (HOSTS, [(5, False)])])
 def test_many_partitions_are_reported_in_parts_if_the_level_allows_it(level: int, parts: list[tuple[int, bool]]) -> None:
     async def main() -> None:
-        stage = Stage()
+        stage = LoadReportHarness()
         stage.image = Image("c", level=level)
         for _ in range(4):
             stage.changes.note(Host().leader())
@@ -105,7 +105,7 @@ def test_an_idle_partition_is_left_out_if_the_level_allows_it(level: int) -> Non
     """It is reported again after a refusal, to a new controller, and when it is written."""
 
     async def main() -> None:
-        stage = Stage()
+        stage = LoadReportHarness()
         stage.image, stage.session.is_fresh = Image("c", level=level), True
         task = asyncio.create_task(stage.reports.run())
 

@@ -6,18 +6,18 @@ from unittest.mock import patch
 import pytest
 
 from quorumlog.node.replication import sender
-from tests.node.replication.test_streams import FOLLOWER, LEADER, Stage, content, image_of, play
+from tests.node.replication.test_streams import FOLLOWER, LEADER, ReplicaStreamHarness, content, image_of, play
 
 
 @pytest.mark.parametrize("fsync", [True, False])
 def test_a_commit_waits_for_no_ping(fsync: bool) -> None:
     """Without fsync, no flush round follows an append."""
 
-    async def commit(stage: Stage) -> None:
+    async def commit(stage: ReplicaStreamHarness) -> None:
         end = stage.append(b"x")
         await stage.until(lambda: stage.leader.partition.high_watermark == end)
 
-    async def script(stage: Stage) -> None:
+    async def script(stage: ReplicaStreamHarness) -> None:
         stage.show(image_of())
         for _ in range(3):
             await commit(stage)
@@ -26,7 +26,7 @@ def test_a_commit_waits_for_no_ping(fsync: bool) -> None:
 
 
 def test_a_quiet_partition_costs_its_leader_nothing() -> None:
-    async def script(stage: Stage) -> None:
+    async def script(stage: ReplicaStreamHarness) -> None:
         stage.show(image_of())
         end = stage.append(b"x")
         await stage.until(lambda: stage.follower.partition.high_watermark == end)
@@ -49,7 +49,7 @@ def test_the_messages_behind_a_refused_one_leave_no_gap() -> None:
             return encode(message, spoiled)
         return encode(message, records)
 
-    async def script(stage: Stage) -> None:
+    async def script(stage: ReplicaStreamHarness) -> None:
         stage.show(image_of(isr=(LEADER,)), LEADER)
         *_, end = [stage.append(b"x" * 3000) for _ in range(5)]
         await stage.until(lambda: stage.leader.partition.high_watermark == end)

@@ -15,7 +15,7 @@ from tests.sim.runners import SlowWorker
 INTERVAL_S = 10.0
 
 
-class Stage:
+class ScrubberHarness:
     """One partition, as `Replicas` would hold it, and the scrubber."""
 
     def __init__(self, *, bytes_per_s: float = 1e9, is_replaceable: bool = True, interval_s: float = INTERVAL_S) -> None:
@@ -67,7 +67,7 @@ def test_damage_is_noted_if_another_replica_is_complete() -> None:
     """What follows of it is what follows when a reader finds it."""
 
     async def drive() -> None:
-        stage = Stage()
+        stage = ScrubberHarness()
         stage.rot()
         await asyncio.sleep(INTERVAL_S)
         assert stage.performed == [stage.partition]
@@ -82,7 +82,7 @@ def test_the_only_complete_replica_still_serves_what_is_valid() -> None:
     """It is taken for damaged when another one is complete, and not before."""
 
     async def drive() -> None:
-        stage = Stage(is_replaceable=False)
+        stage = ScrubberHarness(is_replaceable=False)
         stage.rot()
         await asyncio.sleep(3 * INTERVAL_S)
         assert stage.scrubber.damaged == 1
@@ -99,7 +99,7 @@ def test_the_rate_is_limited() -> None:
     """A stop does not wait until the segment is read."""
 
     async def drive() -> None:
-        stage = Stage(bytes_per_s=100.0)
+        stage = ScrubberHarness(bytes_per_s=100.0)
         await asyncio.sleep(INTERVAL_S)
         assert 0 < stage.scrubber.bytes_read < stage.size
         assert 0 < stage.scrubber.left_bytes() <= stage.size
@@ -111,7 +111,7 @@ def test_the_rate_is_limited() -> None:
 
 def test_a_requested_check_continues_soon_after_a_repair() -> None:
     async def drive() -> None:
-        stage = Stage(interval_s=0)
+        stage = ScrubberHarness(interval_s=0)
         partition = stage.partition
         stage.rot()
         partition.apply_config(replace(partition.config, quorumlog_scrub_request=1))

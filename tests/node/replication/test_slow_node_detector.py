@@ -12,7 +12,7 @@ from quorumlog.partitions.partition import Role
 ROUND_S = 0.05
 
 
-class Stage:
+class SlowNodeHarness:
     """Node 1 leads. It stands for the partition and its replica, too."""
 
     def __init__(self, isr=(1, 2, 3), on_trial=()):
@@ -41,92 +41,92 @@ class Stage:
 
 
 def test_a_follower_that_stops_is_slow_after_six_rounds_even_if_nothing_more_is_written():
-    stage = Stage()
+    stage = SlowNodeHarness()
     assert stage.run(1, (0, 0, inf)) + stage.run(5, (0, 0, inf), writes=False) == 5 * [[]] + [[3]]
     assert stage.last == {3: Evidence(1, Symptom.ACKNOWLEDGMENTS, 250, 50)}
 
 
 def test_a_leader_notices_its_own_disk():
-    stage = Stage()
+    stage = SlowNodeHarness()
     stage.run(10, (5, 0, 0))
     assert stage.last == {1: Evidence(1, Symptom.SYNCS, 200, 50)}
 
 
 @pytest.mark.parametrize("lags", [(0, 0, 2), (6, 6, 6), (0, 9, 9), (3, 3, 11)])
 def test_small_delays_and_those_of_most_nodes_are_not_reported(lags):
-    assert not any(Stage().run(100, lags))
+    assert not any(SlowNodeHarness().run(100, lags))
 
 
 def test_short_stalls_are_forgiven():
-    stage = Stage()
+    stage = SlowNodeHarness()
     for _ in range(20):
         assert not any(stage.run(5, (0, 0, inf)) + stage.run(5))
 
 
 def test_a_follower_at_full_load_is_busy_until_it_accepts_nothing_more():
-    stage = Stage()
+    stage = SlowNodeHarness()
     assert not any(stage.run(6, bytes_per_s=2 * BUSY_BYTES_PER_S) + stage.run(100, (0, 0, 50), bytes_per_s=2 * BUSY_BYTES_PER_S))
     assert stage.run(10, (0, 0, inf), writes=False)[-1] == [3]
 
 
 def test_outside_the_set_only_a_node_on_trial_is_judged():
-    assert not any(Stage(isr=(1, 2)).run(20, (0, 0, 9)))
-    assert Stage(isr=(1, 2), on_trial=(3,)).run(20, (0, 0, 9), bytes_per_s=2 * BUSY_BYTES_PER_S)[-1] == [3]
+    assert not any(SlowNodeHarness(isr=(1, 2)).run(20, (0, 0, 9)))
+    assert SlowNodeHarness(isr=(1, 2), on_trial=(3,)).run(20, (0, 0, 9), bytes_per_s=2 * BUSY_BYTES_PER_S)[-1] == [3]
 
 
 def test_one_pause_of_the_leader_blames_nobody_and_two_blame_the_leader():
-    stage = Stage()
+    stage = SlowNodeHarness()
     assert not any(stage.run(1, (0, 0, 1), took_s=5.0) + stage.run(30) + stage.run(1, took_s=0.8) + stage.run(2))
     stage.run(1, took_s=0.8)
     assert stage.last == {1: Evidence(1, Symptom.PAUSES, 800, 0)}
 
 
 def test_thousands_of_partitions_need_more_evidence():
-    stage = Stage()
+    stage = SlowNodeHarness()
     assert not any(stage.run(5, took_s=0.8, led_count=3_000) + stage.run(40, (0, 0, 9), led_count=3_000))
     assert stage.run(10, (0, 0, 9), led_count=3_000)[-1] == [3]
 
 
 def test_a_leader_that_runs_late_itself_suspects_nobody():
-    stage = Stage()
+    stage = SlowNodeHarness()
     for _ in range(20):
         assert not any(stage.run(2, (0, 0, 9)) + stage.run(1, (0, 0, 9), took_s=0.3))
 
 
 def test_a_leader_that_waits_for_a_cpu_allows_longer_delays_and_still_finds_a_sick_node():
     """It waits for three quarters of the time, so a replica is late after 8 rounds, and slow after 16 more."""
-    stage, overload = Stage(), {"took_s": 0.0625, "waited_s": 0.046875}
+    stage, overload = SlowNodeHarness(), {"took_s": 0.0625, "waited_s": 0.046875}
     assert not any(stage.run(100, (0, 0, 8), **overload) + stage.run(1, **overload))
     assert stage.run(24, (0, 0, inf), **overload) == 23 * [[]] + [[3]]
 
 
 def test_an_overload_counts_from_its_first_rounds():
-    stage = Stage()
+    stage = SlowNodeHarness()
     assert not any(stage.run(100) + stage.run(12, (0, 0, inf), took_s=0.07, waited_s=0.055))
 
 
 def test_the_usual_limits_return_after_an_overload():
-    stage = Stage()
+    stage = SlowNodeHarness()
     stage.run(100, waited_s=ROUND_S)
     stage.run(OVERLOAD_ROUNDS)
     assert stage.run(6, (0, 0, inf)) == 5 * [[]] + [[3]]
 
 
 def test_waits_for_a_cpu_are_distinguished_from_other_pauses():
-    stage = Stage()
+    stage = SlowNodeHarness()
     assert stage.run(3, took_s=0.8, waited_s=0.7) == [[], [1], [1]] and not stage.delays.pauses_with_cpu
     assert stage.run(1, took_s=0.8) == [[1]] and not stage.delays.pauses_with_cpu
     assert stage.run(1, took_s=0.8) == [[1]] and stage.delays.pauses_with_cpu
 
 
 def test_rare_delays_do_not_add_up_while_all_nodes_are_slow():
-    stage = Stage()
+    stage = SlowNodeHarness()
     for _ in range(20):
         assert not any(stage.run(20, (1, 1, 3)) + stage.run(3, (1, 1, inf)))
 
 
 def test_samples_are_bounded_and_end_with_the_epoch():
-    stage = Stage()
+    stage = SlowNodeHarness()
     stage.run(2 * SAMPLES_MAX, (0, 0, inf))
     assert len(stage.delays._samples) == SAMPLES_MAX
     stage.leader_epoch += 1

@@ -115,7 +115,7 @@ def image_of(*, leader: int = LEADER, epoch: int = 0, isr: tuple[int, ...] = (1,
     )
 
 
-class Stage:
+class ReplicaStreamHarness:
     def __init__(self, **settings: Any) -> None:
         self.network = SimNetwork()
         self.nodes = {node_id: Node(self.network, node_id, **settings) for node_id in (LEADER, FOLLOWER)}
@@ -149,9 +149,9 @@ class Stage:
         raise TimeoutError("not within 5 s")
 
 
-def play(script: Callable[[Stage], Awaitable[None]], **settings: Any) -> None:
+def play(script: Callable[[ReplicaStreamHarness], Awaitable[None]], **settings: Any) -> None:
     async def main() -> None:
-        stage = Stage(**settings)
+        stage = ReplicaStreamHarness(**settings)
         try:
             await script(stage)
         finally:
@@ -185,7 +185,7 @@ def _next_offset(batches: bytearray) -> int:
 def test_records_reach_the_follower_and_are_committed() -> None:
     """Both logs are the same bytes, both know what is committed, however many messages it took."""
 
-    async def script(stage: Stage) -> None:
+    async def script(stage: ReplicaStreamHarness) -> None:
         stage.show(image_of())
         for turn in range(30):
             end = stage.append(b"x" * 500, b"%d" % turn)
@@ -199,7 +199,7 @@ def test_records_reach_the_follower_and_are_committed() -> None:
 def test_nothing_is_committed_while_the_link_is_cut() -> None:
     """When it is healed, or the stream comes anew, the rest follows from where it stood."""
 
-    async def script(stage: Stage) -> None:
+    async def script(stage: ReplicaStreamHarness) -> None:
         stage.show(image_of())
         first = stage.append(b"one")
         await stage.until(lambda: stage.leader.partition.high_watermark == first)
@@ -218,7 +218,7 @@ def test_nothing_is_committed_while_the_link_is_cut() -> None:
 def test_the_new_leader_has_the_last_word() -> None:
     """What the old one wrote alone is cut, and both go on with the new one's log."""
 
-    async def script(stage: Stage) -> None:
+    async def script(stage: ReplicaStreamHarness) -> None:
         stage.show(image_of())
         common = stage.append(b"common")
         await stage.until(lambda: stage.follower.partition.high_watermark == common)
@@ -239,7 +239,7 @@ def test_the_new_leader_has_the_last_word() -> None:
 # --- damage
 
 
-async def refused_twice(stage: Stage) -> None:
+async def refused_twice(stage: ReplicaStreamHarness) -> None:
     """The follower has asked its leader whether it may cut its log, and asked again."""
     follower = stage.follower
     receiver = follower.follower_side._receiver_of[follower.partition]
@@ -249,7 +249,7 @@ async def refused_twice(stage: Stage) -> None:
 def test_a_replica_that_is_about_to_join_is_not_cut_at_its_damage() -> None:
     """The controller may be adding it to the ISR, by what it told before; then it has to have what is committed."""
 
-    async def script(stage: Stage) -> None:
+    async def script(stage: ReplicaStreamHarness) -> None:
         stage.show(image_of(isr=(LEADER,)))
         stage.append(b"one", acks=1)
         end = stage.append(b"two", acks=1)
@@ -271,7 +271,7 @@ def test_a_replica_that_is_about_to_join_is_not_cut_at_its_damage() -> None:
 def test_a_replica_is_not_cut_while_its_leader_knows_it_as_eligible() -> None:
     """Its own image may be older, from before it was in sync for a while."""
 
-    async def script(stage: Stage) -> None:
+    async def script(stage: ReplicaStreamHarness) -> None:
         stage.show(image_of(isr=(LEADER,), elr=(FOLLOWER,)), LEADER)
         stage.show(image_of(isr=(LEADER,)), FOLLOWER)
         end = stage.append(b"one", acks=1)
@@ -294,7 +294,7 @@ def test_a_replica_is_not_cut_while_its_leader_knows_it_as_eligible() -> None:
 def test_little_waits_for_company_until_the_follower_has_answered(is_acknowledged: bool) -> None:
     """What comes after the first record goes in one message: with the acknowledgment, or soon enough without."""
 
-    async def script(stage: Stage) -> None:
+    async def script(stage: ReplicaStreamHarness) -> None:
         stage.show(image_of(), LEADER)
         stream = await stage.connect()
         await stream.send([begin()])
@@ -322,7 +322,7 @@ def test_little_waits_for_company_until_the_follower_has_answered(is_acknowledge
 def test_a_high_watermark_waits_for_records_unless_the_follower_needs_it(
     has_readers: bool, min_insync: int, wait_s: float
 ) -> None:
-    async def script(stage: Stage) -> None:
+    async def script(stage: ReplicaStreamHarness) -> None:
         stage.show(image_of())
         await asyncio.sleep(1)
         now, end = asyncio.get_running_loop().time, stage.append(b"one")
@@ -341,7 +341,7 @@ def test_a_high_watermark_waits_for_records_unless_the_follower_needs_it(
 def test_much_waits_for_nobody() -> None:
     """Bulk goes while the follower still syncs what came before."""
 
-    async def script(stage: Stage) -> None:
+    async def script(stage: ReplicaStreamHarness) -> None:
         stage.show(image_of(), LEADER)
         stream = await stage.connect()
         await stream.send([begin()])
@@ -388,7 +388,7 @@ def sections_of(data: bytes) -> list[Any]:
 def test_a_beginning_that_cannot_be_is_refused(how: dict[str, Any], code: ErrorCode) -> None:
     """By its handle, with a code; the stream goes on, and a right one is served on it."""
 
-    async def script(stage: Stage) -> None:
+    async def script(stage: ReplicaStreamHarness) -> None:
         stage.show(image_of(), LEADER)
         stage.append(b"x")
         stream = await stage.connect()
@@ -406,7 +406,7 @@ def test_a_beginning_that_cannot_be_is_refused(how: dict[str, Any], code: ErrorC
 def test_the_producers_of_many_partitions_are_spread_over_messages() -> None:
     """All in one message could be more than a node accepts."""
 
-    async def script(stage: Stage) -> None:
+    async def script(stage: ReplicaStreamHarness) -> None:
         stage.show(image_of(isr=(LEADER,)), LEADER)
         partition = stage.leader.partition
         for producer_id in range(100):  # more than `message_bytes` as a snapshot
@@ -427,7 +427,7 @@ def test_the_producers_of_many_partitions_are_spread_over_messages() -> None:
 def test_strange_bytes_of_a_follower_end_its_stream() -> None:
     """Only that one; what it acknowledges of what it does not follow counts for nothing."""
 
-    async def script(stage: Stage) -> None:
+    async def script(stage: ReplicaStreamHarness) -> None:
         stage.show(image_of(), LEADER)
         stage.append(b"x")
         peers = stage.network.find(FOLLOWER)
@@ -486,7 +486,7 @@ NONSENSE = {
 def test_every_beginning_has_a_handle_of_its_own() -> None:
     """What the leader sent for the last one may still come: under the same handle it would be taken for this one's."""
 
-    async def script(stage: Stage) -> None:
+    async def script(stage: ReplicaStreamHarness) -> None:
         stage.show(image_of())
         await stage.until(lambda: bool(stage.follower.follower_side._receivers[LEADER]._partitions))
         receiver = stage.follower.follower_side._receivers[LEADER]
@@ -504,7 +504,7 @@ def test_every_beginning_has_a_handle_of_its_own() -> None:
 def test_nonsense_of_a_leader_changes_nothing(nonsense: str) -> None:
     """The follower asks again, and takes what is sound when it comes."""
 
-    async def script(stage: Stage) -> None:
+    async def script(stage: ReplicaStreamHarness) -> None:
         asked: list[bytes] = []
 
         async def babble(stream: PeerStream) -> None:
@@ -539,7 +539,7 @@ def test_a_follower_reads_the_event_ids_of_a_large_batch_in_a_thread(size: int, 
     def event(name: bytes, size: int) -> bytes:
         return build_batch([Record(value=bytes(size), headers=(("event-id", name),))], compression=Compression.GZIP)
 
-    async def script(stage: Stage) -> None:
+    async def script(stage: ReplicaStreamHarness) -> None:
         stage.show(replace(image_of(), topic_configs=Map({"orders": Map({"quorumlog.dedup.window.ms": "3600000"})})))
         await stage.until(lambda: stage.follower.partition.status.is_matched)
         with patch("quorumlog.partitions.dedup.dedup.Dedup._ids_in", side_effect=AssertionError):
@@ -555,7 +555,7 @@ def test_a_follower_reads_the_event_ids_of_a_large_batch_in_a_thread(size: int, 
 
 
 def test_many_partitions_begin_in_several_messages() -> None:
-    async def script(stage: Stage) -> None:
+    async def script(stage: ReplicaStreamHarness) -> None:
         image, counts = image_of(), []
         states = {number: replace(image.partition("orders", 0), partition=number) for number in range(5)}
         on_message = sender.ReplicaSender._on_message
@@ -572,7 +572,7 @@ def test_many_partitions_begin_in_several_messages() -> None:
     play(script, ping_s=60)
 
 
-async def cold_backlog(stage: Stage) -> int:
+async def cold_backlog(stage: ReplicaStreamHarness) -> int:
     """The leader has records that only its slow disk holds, and the follower begins. Returns the end of the log."""
     stage.show(image_of(isr=(LEADER,)), LEADER)
     for _ in range(30):
@@ -586,7 +586,7 @@ async def cold_backlog(stage: Stage) -> int:
 
 
 def test_a_follower_catches_up_from_a_cold_disk_by_another_thread() -> None:
-    async def script(stage: Stage) -> None:
+    async def script(stage: ReplicaStreamHarness) -> None:
         await cold_backlog(stage)
         end = stage.append(b"new", acks=1)
         await asyncio.sleep(0.1)
@@ -599,7 +599,7 @@ def test_a_follower_catches_up_from_a_cold_disk_by_another_thread() -> None:
 
 
 def test_the_leader_epoch_may_change_during_a_cold_read() -> None:
-    async def script(stage: Stage) -> None:
+    async def script(stage: ReplicaStreamHarness) -> None:
         end = await cold_backlog(stage)
         stage.show(image_of(epoch=1, isr=(LEADER,)))
         await stage.until(lambda: stage.follower.partition.log_end_offset == end)

@@ -69,7 +69,7 @@ class Node:
         await self.tasks.close()
 
 
-class Stage:
+class ReplicationThrottleHarness:
     """Node 1 leads the partitions of one topic, node 2 has to copy them; both obey these settings."""
 
     def __init__(self, *, partitions: int = 1, in_sync: bool = False) -> None:
@@ -128,7 +128,7 @@ def time_to_copy(
     taken = []
 
     async def script() -> None:
-        stage = Stage(partitions=partitions, in_sync=in_sync)
+        stage = ReplicationThrottleHarness(partitions=partitions, in_sync=in_sync)
         stage.show(stage.leader, rates=rates, listed=listed)
         stage.fill()
         stage.show(stage.follower, rates=rates, listed=listed)
@@ -183,7 +183,7 @@ def test_a_changed_rate_shows_soon(side: str) -> None:
     """Nothing goes at 0 bytes a second; when the limit is taken away the rest comes within a look."""
 
     async def script() -> None:
-        stage = Stage()
+        stage = ReplicationThrottleHarness()
         stage.show(stage.leader, rates={side: 0}, listed={side: "*"})
         stage.fill()
         stage.show(stage.follower, rates={side: 0}, listed={side: "*"})

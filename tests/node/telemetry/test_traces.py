@@ -39,7 +39,7 @@ class Led:
 PARTITION = cast(Partition, Led())
 
 
-class Scene:
+class TracingHarness:
     """Node 1 leads a partition; each request appends one record to it."""
 
     def __init__(self, one_in: int = 1) -> None:
@@ -79,7 +79,7 @@ def test_a_batch_is_followed_to_the_last_disk() -> None:
     """A replica that leaves the ISR ends its span with an error, because the commit does not wait for it."""
 
     async def run() -> None:
-        scene = Scene()
+        scene = TracingHarness()
         await scene.request()
         scene.traces.on_acknowledged(PARTITION, 2, 0)
         assert await scene.spans() == []
@@ -99,7 +99,7 @@ def test_a_batch_of_a_deposed_leader_ends_with_an_error() -> None:
     """It will not learn whether the batch is committed."""
 
     async def run() -> None:
-        scene = Scene()
+        scene = TracingHarness()
         await scene.request()
         for waits in (scene.committed, scene.flushed):
             waits.fail(TP, ClusterError(ErrorCode.not_leader_or_follower, "led by another"))
@@ -112,7 +112,7 @@ def test_each_span_ends_once(caplog: pytest.LogCaptureFixture) -> None:
     """If the ISR becomes too small, the commit fails before the leader's own sync ends."""
 
     async def run() -> None:
-        scene = Scene()
+        scene = TracingHarness()
         await scene.request()
         scene.committed.fail(TP, ClusterError(ErrorCode.not_enough_replicas_after_append, "1 of 2"))
         assert len(await scene.spans()) == 4
@@ -129,7 +129,7 @@ def test_a_bounded_number_of_batches_is_traced_at_once(monkeypatch: pytest.Monke
     monkeypatch.setattr(traces, "OPEN_MAX", 2)
 
     async def run() -> None:
-        scene = Scene()
+        scene = TracingHarness()
         for offset, commits in ((5, 2), (10, 4)):
             for _ in range(5):
                 await scene.request()
@@ -151,7 +151,7 @@ def test_one_of_many_requests_is_traced() -> None:
     """Its log lines have the id of the trace, and those of the others do not."""
 
     async def run() -> None:
-        scene = Scene(one_in=3)
+        scene = TracingHarness(one_in=3)
         traced = []
         for _ in range(6):
             await scene.request()

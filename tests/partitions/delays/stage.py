@@ -36,7 +36,7 @@ def replayed(schedule, end_offset):
     return schedule.table
 
 
-class Stage:
+class DelaysHarness:
     def __init__(self, **settings):
         self.host, self.now_ms, self.epoch = Host(config=replace(DELAYING, **settings)), START_MS, 1
         self.partition = self.host.lead(self.host.open(wall_ms=START_MS))

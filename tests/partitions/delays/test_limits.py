@@ -6,7 +6,7 @@ import pytest
 
 from quorumlog.partitions.delays import schedule
 from quorumlog.wire.batches import read_header
-from tests.partitions.delays.stage import Stage, record
+from tests.partitions.delays.stage import DelaysHarness, record
 from tests.partitions.stage import stored
 
 
@@ -14,7 +14,7 @@ from tests.partitions.stage import stored
 @pytest.mark.parametrize(("count", "size"), [(10, 600), (200, 1)])
 def test_records_that_are_due_together_come_in_batches_within_the_limits(monkeypatch, topic_bytes, step_bytes, count, size):
     monkeypatch.setattr(schedule, "STEP_BYTES_MAX", step_bytes)
-    stage, rng = Stage(max_message_bytes=topic_bytes, segment_bytes=1 << 20), random.Random(0)
+    stage, rng = DelaysHarness(max_message_bytes=topic_bytes, segment_bytes=1 << 20), random.Random(0)
     values = [rng.randbytes(size) for _ in range(count)]  # compression cannot help
     for value in values:
         stage.send([record(value, deliver_after_ms=5)])
@@ -26,7 +26,7 @@ def test_records_that_are_due_together_come_in_batches_within_the_limits(monkeyp
 
 
 def test_an_abort_drops_only_the_delayed_records_of_its_own_transaction():
-    stage = Stage()
+    stage = DelaysHarness()
     steps = (1, b"before"), (1, True), (1, b"aborted"), (2, b"beside"), (1, False), (1, b"after"), (1, True), (2, True)
     for transaction, step in (*steps, (1, b"open")):
         if isinstance(step, bool):
@@ -39,7 +39,7 @@ def test_an_abort_drops_only_the_delayed_records_of_its_own_transaction():
 
 @pytest.mark.parametrize("limit", [{"retention_ms": 1_000}, {"cleanup_policy": "compact", "max_compaction_lag_ms": 1_000}])
 def test_a_waiting_record_is_moved_for_a_time_limit_although_it_keeps_little(limit):
-    stage = Stage(**limit)
+    stage = DelaysHarness(**limit)
     stage.send([record(bytes(600), deliver_after_ms=60_000)])
     stage.send([record(bytes(600))])
     stage.run()
@@ -50,7 +50,7 @@ def test_a_waiting_record_is_moved_for_a_time_limit_although_it_keeps_little(lim
 
 
 def test_a_deletion_waits_for_a_transaction_with_delayed_records():
-    stage = Stage()
+    stage = DelaysHarness()
     stage.send([record(b"open", deliver_after_ms=5)], transaction=1)
     stage.send([record(b"plain", deliver_after_ms=5)])
     stage.schedule.wanted_start = end = stage.partition.log_end_offset

@@ -8,7 +8,7 @@ from quorumlog.partitions.delays import table
 from quorumlog.partitions.delays.schedule import Schedule
 from quorumlog.wire.batches import read_header
 from quorumlog.wire.records.compression import Compression
-from tests.partitions.delays.stage import START_MS, Stage, record
+from tests.partitions.delays.stage import START_MS, DelaysHarness, record
 from tests.partitions.stage import stored
 
 
@@ -22,7 +22,7 @@ def delivered(stage):
 
 
 def test_a_floor_releases_the_log_only_if_it_is_committed_and_stays():
-    stage = Stage()
+    stage = DelaysHarness()
     stage.send([later(b"v")])
     partition, stage.schedule.wanted_start = stage.partition, 2
     for _ in ("moved", "floor"):
@@ -38,7 +38,7 @@ def test_a_floor_releases_the_log_only_if_it_is_committed_and_stays():
 
 
 def test_a_deletion_up_to_the_last_entry_keeps_its_record():
-    stage = Stage()
+    stage = DelaysHarness()
     stage.send([record(bytes(1_000))])
     stage.send([later(b"v")])
     stage.partition.appender.delete_records(1)
@@ -49,7 +49,7 @@ def test_a_deletion_up_to_the_last_entry_keeps_its_record():
 
 
 def test_a_transaction_cancels_only_earlier_records_and_keeps_its_entry_until_it_ends():
-    stage = Stage()
+    stage = DelaysHarness()
     stage.send([record(b"", deliver_cancel="a")], transaction=1)
     stage.schedule.wanted_start = stage.partition.log_end_offset
     stage.run()
@@ -60,7 +60,7 @@ def test_a_transaction_cancels_only_earlier_records_and_keeps_its_entry_until_it
 
 
 def test_a_truncated_cancellation_of_a_transaction_is_forgotten():
-    stage = Stage()
+    stage = DelaysHarness()
     stage.send([record(b"", deliver_cancel="a")], transaction=1)
     assert list(stage.table.held()) == [(0, 1)]
     for _ in range(2):
@@ -71,7 +71,7 @@ def test_a_truncated_cancellation_of_a_transaction_is_forgotten():
 @pytest.mark.parametrize("transaction", [None, 1])
 def test_a_cancellation_takes_as_many_steps_as_its_records_need(monkeypatch, transaction):
     monkeypatch.setattr(table, "CANCELLED_AT_ONCE_MAX", 2)
-    stage = Stage()
+    stage = DelaysHarness()
     stage.send([later(b"cancelled")] * 5 + [later(b"other", "b")])
     stage.send([record(b"", deliver_cancel="a")], transaction=transaction)
     if transaction is not None:
@@ -80,7 +80,7 @@ def test_a_cancellation_takes_as_many_steps_as_its_records_need(monkeypatch, tra
 
 
 def test_batches_have_the_compression_of_the_topic_and_the_time_of_their_own_records():
-    stage = Stage(compression_type="zstd")
+    stage = DelaysHarness(compression_type="zstd")
     stage.send([record(b"now"), replace(later(b"v"), timestamp=START_MS + 3)])
     assert delivered(stage) == [b"v"]
     headers = [header for _, _, data in stored(stage.partition) if not (header := read_header(data)).is_control]
@@ -89,7 +89,7 @@ def test_batches_have_the_compression_of_the_topic_and_the_time_of_their_own_rec
 
 def test_the_level_of_the_topic_is_not_applied_to_the_codec_of_the_producer():
     """gzip has no level 19."""
-    stage = Stage(compression_type="zstd", compression_zstd_level=19)
+    stage = DelaysHarness(compression_type="zstd", compression_zstd_level=19)
     stage.send([record(b"now"), later(b"v")], compression=Compression.GZIP)
     assert delivered(stage) == [b"v"]
     headers = [header for _, _, data in stored(stage.partition) if not (header := read_header(data)).is_control]
@@ -97,7 +97,7 @@ def test_the_level_of_the_topic_is_not_applied_to_the_codec_of_the_producer():
 
 
 def test_a_deletion_of_an_earlier_role_moves_no_record():
-    stage = Stage()
+    stage = DelaysHarness()
     stage.send([record(b"later", deliver_after_ms=60_000)])
     stage.schedule.wanted_start = end = stage.partition.log_end_offset
     stage.schedule = Schedule(stage.partition)
@@ -106,7 +106,7 @@ def test_a_deletion_of_an_earlier_role_moves_no_record():
 
 
 def test_a_compaction_that_is_still_requested_in_a_new_role_passes_the_waiting_records():
-    stage = Stage()
+    stage = DelaysHarness()
     stage.send([record(b"later", deliver_after_ms=60_000)])
     end = stage.partition.log_end_offset
     assert stage.table and stage.schedule.tidy(stage.now_ms, is_compaction_requested=True)  # this decision is never appended

@@ -12,7 +12,7 @@ from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.records.compression import Compression
 from quorumlog.wire.records.record import Record
 from tests.partitions.compaction.stage import close_segment, compact
-from tests.partitions.delays.stage import START_MS, Stage, batch_of, record, replayed
+from tests.partitions.delays.stage import START_MS, DelaysHarness, batch_of, record, replayed
 from tests.partitions.searching import at_once
 from tests.partitions.stage import Host, joined, state_of, stored
 
@@ -31,7 +31,7 @@ from tests.partitions.stage import Host, joined, state_of, stored
     ],
 )
 def test_a_record_is_delivered_at_its_time_without_the_header(name, value, after_ms):
-    stage, others = Stage(), (("a", None), ("deliver-id", b"x"), ("a", b"\xff"))
+    stage, others = DelaysHarness(), (("a", None), ("deliver-id", b"x"), ("a", b"\xff"))
     stage.send([Record(0, 5, None, None, ((name, value), ("delayed-until", b"old"), *others))])
     stage.now_ms += after_ms - 1
     assert stage.run() == []
@@ -61,7 +61,7 @@ def test_a_record_is_delivered_at_its_time_without_the_header(name, value, after
     ],
 )
 def test_a_bad_header_refuses_its_batch_and_is_named(bad, said):
-    stage = Stage(quorumlog_delay_max_ms=1000)
+    stage = DelaysHarness(quorumlog_delay_max_ms=1000)
     with pytest.raises(ClusterError) as refused:
         stage.send([record(b"good", deliver_after_ms=5), Record(0, 5, None, b"bad", tuple(bad))])
     assert refused.value.code is ErrorCode.invalid_record
@@ -72,7 +72,7 @@ def test_a_bad_header_refuses_its_batch_and_is_named(bad, said):
 
 @pytest.mark.parametrize("compression", list(Compression))
 def test_a_repeated_batch_is_parked_once_and_its_sequence_goes_on(compression):
-    stage, how = Stage(), {"compression": compression, "producer_id": 4, "producer_epoch": 0}
+    stage, how = DelaysHarness(), {"compression": compression, "producer_id": 4, "producer_epoch": 0}
     mixed = [record(b"later", deliver_after_ms=5), record(b"now"), record(b"last", deliver_after_ms=5)]
     assert [stage.send(mixed, base_sequence=0, **how) for _ in range(2)] == [1, 1]
     stage.now_ms += 6
@@ -85,14 +85,14 @@ def test_a_repeated_batch_is_parked_once_and_its_sequence_goes_on(compression):
 
 
 def test_a_record_without_an_id_is_cancelled_by_its_offset():
-    stage = Stage()
+    stage = DelaysHarness()
     offset = stage.send([record(b"a", deliver_after_ms=5), record(b"b", deliver_after_ms=5)])
     stage.send([record(b"", deliver_cancel=f"@{offset + 1}"), record(b"", deliver_cancel="@999")])
     assert stage.waiting() == [offset]
 
 
 def test_duplicates_are_dropped_when_they_are_due():
-    stage = Stage(quorumlog_dedup_window_ms=60_000)
+    stage = DelaysHarness(quorumlog_dedup_window_ms=60_000)
     for delay_ms in (5, 10):
         stage.send([record(b"later", deliver_after_ms=delay_ms, event_id="e"), record(b"now", event_id="n")])
     for _ in range(2):
@@ -103,7 +103,7 @@ def test_duplicates_are_dropped_when_they_are_due():
 
 
 def test_new_settings_refuse_no_record_that_waits():
-    stage = Stage(max_message_bytes=2_000)
+    stage = DelaysHarness(max_message_bytes=2_000)
     large = [record(b"%d" % number * 50_000, deliver_after_ms=5) for number in range(3)]
     stage.send([replace(one, key=None) for one in large], compression=Compression.ZSTD)
     changed = {"quorumlog_delay_enable": False, "max_message_bytes": 500, "message_timestamp_before_max_ms": 0}
@@ -115,13 +115,13 @@ def test_new_settings_refuse_no_record_that_waits():
 
 def test_large_batches_are_split_in_a_thread_and_have_a_limit(monkeypatch):
     monkeypatch.setattr(headers, "DELAYED_MAX", 600)
-    appender, batch = Stage().partition.appender, batch_of([record(b"", deliver_after_ms=5)] * 601)
+    appender, batch = DelaysHarness().partition.appender, batch_of([record(b"", deliver_after_ms=5)] * 601)
     assert appender.inspect_at_once(batch, wall_ms=START_MS, bytes_max=1 << 20) is None
     assert appender.inspect(batch, wall_ms=START_MS).refusal.code is ErrorCode.message_too_large
 
 
 def test_consumers_get_nothing_of_an_entry():
-    stage = Stage()
+    stage = DelaysHarness()
     stage.send([record(b"secret", deliver_after_ms=5), record(b"plain")])
     shown = joined(without_entries([b"".join(data for _, _, data in stored(stage.partition))]))
     assert b"secret" not in shown
@@ -134,7 +134,7 @@ def test_consumers_get_nothing_of_an_entry():
 
 @pytest.mark.parametrize("limit", [{"retention_bytes": 1}, {"retention_ms": 100}])
 def test_retention_passes_a_waiting_record_and_keeps_it(limit):
-    stage = Stage(**limit)
+    stage = DelaysHarness(**limit)
     stage.send([record(b"later", deliver_after_ms=60_000)])
     for _ in range(30):
         stage.send([record(b"x" * 500)])
@@ -148,7 +148,7 @@ def test_retention_passes_a_waiting_record_and_keeps_it(limit):
 
 
 def test_a_follower_that_has_missed_a_compacted_delivery_does_not_repeat_it():
-    stage = Stage(cleanup_policy="compact")
+    stage = DelaysHarness(cleanup_policy="compact")
     follower = Host(node_id=2, config=stage.host.config).open()
     follower.apply_state(state_of(leader=1, leader_epoch=1, partition_epoch=1, replicas=(1, 2)), 0.0)
     schedule = Schedule(follower)
@@ -171,7 +171,7 @@ def test_a_follower_that_has_missed_a_compacted_delivery_does_not_repeat_it():
 
 
 def test_a_large_open_transaction_does_not_hold_back_others():
-    stage = Stage(segment_bytes=1 << 30)
+    stage = DelaysHarness(segment_bytes=1 << 30)
     for _ in range(1_001):
         stage.send([record(b"open", deliver_after_ms=1)], transaction=1)
     stage.send([record(b"committed", deliver_after_ms=1)], transaction=2)
@@ -185,7 +185,7 @@ def test_a_large_open_transaction_does_not_hold_back_others():
 
 def test_a_search_by_time_finds_only_records():
     """Entries have the node's time, which is later than that of these events."""
-    stage = Stage(index_interval_bytes=1, segment_bytes=1 << 20)
+    stage = DelaysHarness(index_interval_bytes=1, segment_bytes=1 << 20)
     stage.now_ms += 60_000
     offsets = []
     for age_ms, how in ((4, {"deliver_after_ms": 1000}), (3, {}), (1, {}), (2, {}), (4, {"deliver_after_ms": 1000})):

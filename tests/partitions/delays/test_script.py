@@ -3,7 +3,7 @@
 import os
 from pathlib import Path
 
-from tests.partitions.delays.stage import Stage, record
+from tests.partitions.delays.stage import DelaysHarness, record
 
 SCRIPT = Path(__file__).with_name("script.txt")
 
@@ -38,7 +38,7 @@ def play(stage, words):
 
 
 def traced(text):
-    commands, stage, trace = text.partition("----\n")[0], Stage(), []
+    commands, stage, trace = text.partition("----\n")[0], DelaysHarness(), []
     for line in commands.splitlines():
         if line and not line.startswith("#"):
             start = stage.partition.log_end_offset

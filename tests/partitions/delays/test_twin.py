@@ -10,7 +10,7 @@ from quorumlog.host.ports import WriteBatch
 from quorumlog.partitions.delays import table
 from quorumlog.partitions.delays.schedule import Schedule
 from tests.partitions.compaction.stage import close_segment, compact
-from tests.partitions.delays.stage import Stage, record
+from tests.partitions.delays.stage import DelaysHarness, record
 from tests.sorting import examples
 
 NAMES = st.sampled_from("abc")
@@ -121,7 +121,7 @@ def play(stage, twin, step):
 @settings(max_examples=examples(quick=20, rest=140), deadline=None)
 @given(st.lists(STEPS, min_size=8, max_size=40))
 def test_a_leader_delivers_what_a_dictionary_would(steps):
-    stage, twin = Stage(cleanup_policy="compact,delete", delete_retention_ms=0), Twin()
+    stage, twin = DelaysHarness(cleanup_policy="compact,delete", delete_retention_ms=0), Twin()
     with patch.object(table, "CANCELLED_AT_ONCE_MAX", 2):
         for step in [*steps, ("end", 7, True), ("end", 8, False), ("wait", 20_000)]:
             delivered = play(stage, twin, step) + stage.run()

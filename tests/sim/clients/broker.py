@@ -359,7 +359,7 @@ HANDLERS: dict[int, Callable[[Any, Call], Any]] = {
 # --- the tests' frame
 
 
-class Scene:
+class ClientsHarness:
     """A cluster of three nodes, what clients wrote down, and what went wrong behind their backs."""
 
     def __init__(self, seed: int) -> None:
@@ -377,11 +377,11 @@ class Scene:
         return Client(name, self.wire, sorted(self.cluster.nodes), self.rng)
 
 
-def run(main: Callable[[Scene], Awaitable[None]], *, seed: int = 1) -> Scene:
+def run(main: Callable[[ClientsHarness], Awaitable[None]], *, seed: int = 1) -> ClientsHarness:
     """The test's clients run in a process of their own."""
 
-    async def whole() -> Scene:
-        scene = Scene(seed)
+    async def whole() -> ClientsHarness:
+        scene = ClientsHarness(seed)
         for node_id in scene.cluster.nodes:
             await scene.cluster.start(node_id)
         clients = Process("clients")

@@ -11,14 +11,14 @@ from quorumlog.wire.errors import ErrorCode
 from quorumlog.wire.records.record import Compression, iterate_records
 from tests.sim.invariants.sight import Violation
 
-from .broker import NOBODY, FakePartition, Scene, run
+from .broker import NOBODY, ClientsHarness, FakePartition, run
 from .processes import Slots
 from .producer import IN_FLIGHT_MAX, LEADER, Producer
 
 DELIVERY_TIMEOUT_S = 5.0
 
 
-def make(scene: Scene, **settings: Any) -> Producer:
+def make(scene: ClientsHarness, **settings: Any) -> Producer:
     settings = {"delivery_timeout_s": DELIVERY_TIMEOUT_S} | settings
     return Producer(scene.client(), Slots(scene.processes), scene.history.append, **settings)
 
@@ -43,7 +43,7 @@ def outcomes(history: list[Operation]) -> dict[str, Outcome]:
 def test_sends_are_stored_in_order_and_written_down_with_their_offsets(compression: Compression) -> None:
     """Several at a time, but no more than brokers remember; each process does one thing at a time."""
 
-    async def main(scene: Scene) -> None:
+    async def main(scene: ClientsHarness) -> None:
         (partition,) = scene.cluster.create("t").partitions
         producer = make(scene, compression=compression)
         for number in range(20):
@@ -65,7 +65,7 @@ def test_sends_are_stored_in_order_and_written_down_with_their_offsets(compressi
 def test_a_process_is_lent_again_only_when_its_operation_is_over() -> None:
     """One after the other: one process. After an unknown outcome: another."""
 
-    async def main(scene: Scene) -> None:
+    async def main(scene: ClientsHarness) -> None:
         scene.cluster.create("t")
         producer = make(scene, is_idempotent=False)
         for number in range(4):
@@ -82,7 +82,7 @@ def test_a_process_is_lent_again_only_when_its_operation_is_over() -> None:
 def test_what_was_stored_without_an_answer_is_not_stored_twice() -> None:
     """The attempt after it is answered with the offset of the first."""
 
-    async def main(scene: Scene) -> None:
+    async def main(scene: ClientsHarness) -> None:
         (partition,) = scene.cluster.create("t").partitions
         scene.cluster.produce_errors = [(ErrorCode.request_timed_out, True)] * 3
         producer = make(scene)
@@ -99,7 +99,7 @@ def test_what_was_stored_without_an_answer_is_not_stored_twice() -> None:
 def test_order_is_kept_when_the_first_of_several_is_refused() -> None:
     """The fake broker reports those behind it as out of order, as Kafka does. All are sent again, in a new epoch."""
 
-    async def main(scene: Scene) -> None:
+    async def main(scene: ClientsHarness) -> None:
         (partition,) = scene.cluster.create("t").partitions
         producer = make(scene)
         producer.send("t", 0, ("v0",))
@@ -120,7 +120,7 @@ def test_order_is_kept_when_the_first_of_several_is_refused() -> None:
 def test_a_dead_leader_is_replaced_without_loss_or_repeat(seed: int) -> None:
     """Whatever was under way goes to the new leader, in order."""
 
-    async def main(scene: Scene) -> None:
+    async def main(scene: ClientsHarness) -> None:
         (partition,) = scene.cluster.create("t").partitions
         producer = make(scene)
         for number in range(40):
@@ -139,7 +139,7 @@ def test_a_dead_leader_is_replaced_without_loss_or_repeat(seed: int) -> None:
 def test_a_leader_that_moved_is_followed_by_its_hint() -> None:
     """No metadata is asked for."""
 
-    async def main(scene: Scene) -> None:
+    async def main(scene: ClientsHarness) -> None:
         (partition,) = scene.cluster.create("t").partitions
         producer = make(scene)
         producer.send("t", 0, ("v0",))
@@ -158,7 +158,7 @@ def test_a_leader_that_moved_is_followed_by_its_hint() -> None:
 def test_what_was_never_sent_has_certainly_failed() -> None:
     """A partition that has no leader: after the delivery timeout. What comes after it goes on with the sequence."""
 
-    async def main(scene: Scene) -> None:
+    async def main(scene: ClientsHarness) -> None:
         first, second = scene.cluster.create("t", partitions=2).partitions
         second.leader = NOBODY
         producer = make(scene)
@@ -178,7 +178,7 @@ def test_what_was_never_sent_has_certainly_failed() -> None:
 def test_what_may_be_stored_has_an_unknown_outcome_and_a_new_producer_id_follows() -> None:
     """Silence after the request was sent. What was sent behind it is not sent under another id; what waited is."""
 
-    async def main(scene: Scene) -> None:
+    async def main(scene: ClientsHarness) -> None:
         (partition,) = scene.cluster.create("t").partitions
         producer = make(scene)
         producer.send("t", 0, ("v0",))
@@ -208,7 +208,7 @@ def test_what_may_be_stored_has_an_unknown_outcome_and_a_new_producer_id_follows
 def test_a_record_that_is_too_large_fails_alone() -> None:
     """The others go on, under a new producer id: the old one's sequences are given up, theirs as well."""
 
-    async def main(scene: Scene) -> None:
+    async def main(scene: ClientsHarness) -> None:
         (partition,) = scene.cluster.create("t").partitions
         given_up: list[tuple[str, int, int, range]] = []
         producer = make(scene, on_given_up=lambda *what: given_up.append(what))
@@ -230,7 +230,7 @@ def test_a_record_that_is_too_large_fails_alone() -> None:
 def test_without_idempotence_there_is_one_attempt() -> None:
     """Refused before storing: failed. Anything else: unknown."""
 
-    async def main(scene: Scene) -> None:
+    async def main(scene: ClientsHarness) -> None:
         (partition,) = scene.cluster.create("t").partitions
         producer = make(scene, is_idempotent=False)
         scene.cluster.produce_errors = [(ErrorCode.not_enough_replicas, False), (ErrorCode.not_leader_or_follower, True)]
@@ -248,7 +248,7 @@ def test_without_idempotence_there_is_one_attempt() -> None:
 def test_what_the_leader_alone_acknowledged_is_no_promise() -> None:
     """Nor is what was sent to a topic that may lose it: unknown, and without an offset, which may be another's later."""
 
-    async def main(scene: Scene) -> None:
+    async def main(scene: ClientsHarness) -> None:
         scene.cluster.create("t")
         leader = make(scene, is_idempotent=False, acks=LEADER)
         fleeting = make(scene, promises=lambda topic: False)
@@ -266,7 +266,7 @@ def test_what_the_leader_alone_acknowledged_is_no_promise() -> None:
 def test_a_cluster_that_forgot_what_it_acknowledged_is_found_out_by_the_sequence() -> None:
     """The log is cut behind the producer's back."""
 
-    async def main(scene: Scene) -> None:
+    async def main(scene: ClientsHarness) -> None:
         (partition,) = scene.cluster.create("t").partitions
         producer = make(scene)
         for number in range(3):
@@ -288,7 +288,7 @@ def test_a_cluster_that_forgot_what_it_acknowledged_is_found_out_by_the_sequence
 def test_an_answer_that_no_sound_record_deserves_is_a_violation() -> None:
     """Such as a corrupt message."""
 
-    async def main(scene: Scene) -> None:
+    async def main(scene: ClientsHarness) -> None:
         scene.cluster.create("t")
         producer = make(scene)
         scene.cluster.produce_errors = [(ErrorCode.corrupt_message, False)]

@@ -11,7 +11,7 @@ from quorumlog.wire.catalogue import FETCH
 from quorumlog.wire.records.record import Record, build_batch
 from tests.sim.invariants.sight import Violation
 
-from .broker import NOBODY, FakePartition, Scene, run
+from .broker import NOBODY, ClientsHarness, FakePartition, run
 from .connection import EPOCH_END
 from .fetched import Fetched, read_fetched
 from .reader import EARLIEST, LATEST, Position, Reader
@@ -19,7 +19,7 @@ from .reader import EARLIEST, LATEST, Position, Reader
 MAX_WAIT_S = 0.2
 
 
-def make(scene: Scene, *topics: str, **settings: Any) -> Reader:
+def make(scene: ClientsHarness, *topics: str, **settings: Any) -> Reader:
     return Reader(scene.client(), topics or ("t",), scene.processes, scene.history.append, max_wait_s=MAX_WAIT_S, **settings)
 
 
@@ -41,7 +41,7 @@ def polled(history: list[Operation], process: int | None = None) -> list[tuple[i
 def test_a_reader_says_what_it_reads_and_then_reads_it() -> None:
     """From the beginning, several partitions, each in order; a poll that brings nothing is no operation."""
 
-    async def main(scene: Scene) -> None:
+    async def main(scene: ClientsHarness) -> None:
         for number, partition in enumerate(scene.cluster.create("t", partitions=4).partitions):
             fill(partition, f"a{number}", f"b{number}")
         reader = make(scene)
@@ -65,7 +65,7 @@ def test_a_reader_says_what_it_reads_and_then_reads_it() -> None:
 def test_a_poll_ends_as_soon_as_something_comes() -> None:
     """A long poll is not waited out."""
 
-    async def main(scene: Scene) -> None:
+    async def main(scene: ClientsHarness) -> None:
         (partition,) = scene.cluster.create("t").partitions
         reader = make(scene)
         while FETCH not in scene.cluster.requests:
@@ -82,7 +82,7 @@ def test_a_poll_ends_as_soon_as_something_comes() -> None:
 def test_a_reader_follows_the_leader_and_makes_sure_that_its_last_record_is_there() -> None:
     """A move, a death, a time without a leader."""
 
-    async def main(scene: Scene) -> None:
+    async def main(scene: ClientsHarness) -> None:
         (partition,) = scene.cluster.create("t").partitions
         reader = make(scene)
         fill(partition, "v0")
@@ -106,7 +106,7 @@ def test_a_reader_follows_the_leader_and_makes_sure_that_its_last_record_is_ther
     run(main)
 
 
-async def _read(reader: Reader, scene: Scene, count: int) -> None:
+async def _read(reader: Reader, scene: ClientsHarness, count: int) -> None:
     async with asyncio.timeout(10):
         while len(polled(scene.history)) < count:
             await reader.poll()
@@ -115,7 +115,7 @@ async def _read(reader: Reader, scene: Scene, count: int) -> None:
 def test_the_first_answer_about_the_beginning_counts() -> None:
     """The leader moves while it is asked, so the next one is asked, too. The late answer must not take the reader back."""
 
-    async def main(scene: Scene) -> None:
+    async def main(scene: ClientsHarness) -> None:
         (partition,) = scene.cluster.create("t").partitions
         fill(partition, "v0", "v1")
         reader = make(scene)
@@ -138,7 +138,7 @@ def test_the_first_answer_about_the_beginning_counts() -> None:
 def test_a_new_leader_without_what_was_read_is_found_out() -> None:
     """Its log ends before the record that this reader has read."""
 
-    async def main(scene: Scene) -> None:
+    async def main(scene: ClientsHarness) -> None:
         (partition,) = scene.cluster.create("t").partitions
         fill(partition, "v0", "v1")
         reader = make(scene)
@@ -157,7 +157,7 @@ def test_a_new_leader_without_what_was_read_is_found_out() -> None:
 def test_where_records_were_deleted_another_process_goes_on(reset: int, goes_on_at: int) -> None:
     """As told, at the earliest or at the end."""
 
-    async def main(scene: Scene) -> None:
+    async def main(scene: ClientsHarness) -> None:
         (partition,) = scene.cluster.create("t").partitions
         fill(partition, "v0")
         reader = make(scene, reset=reset)
@@ -183,7 +183,7 @@ def test_where_records_were_deleted_another_process_goes_on(reset: int, goes_on_
 def test_where_the_log_has_become_shorter_the_same_process_goes_on() -> None:
     """So that the checker sees it go backwards."""
 
-    async def main(scene: Scene) -> None:
+    async def main(scene: ClientsHarness) -> None:
         (partition,) = scene.cluster.create("t").partitions
         fill(partition, "v0", "v1", "v2")
         reader = make(scene)
@@ -200,7 +200,7 @@ def test_where_the_log_has_become_shorter_the_same_process_goes_on() -> None:
 def test_starting_over_is_a_new_process_that_reads_everything_again() -> None:
     """What was fetched for the old one is dropped."""
 
-    async def main(scene: Scene) -> None:
+    async def main(scene: ClientsHarness) -> None:
         (partition,) = scene.cluster.create("t").partitions
         fill(partition, "v0", "v1")
         reader = make(scene)
@@ -218,7 +218,7 @@ def test_starting_over_is_a_new_process_that_reads_everything_again() -> None:
 def test_partitions_that_come_later_are_taken_over() -> None:
     """Of a topic that grows, and of one that was not there."""
 
-    async def main(scene: Scene) -> None:
+    async def main(scene: ClientsHarness) -> None:
         scene.cluster.create("t")
         reader = make(scene, "t", "later")
         await reader.poll()
@@ -233,7 +233,7 @@ def test_partitions_that_come_later_are_taken_over() -> None:
 def test_reading_to_the_end_says_that_there_is_nothing_more() -> None:
     """A new process, everything, and then an empty poll of each partition, empty ones too."""
 
-    async def main(scene: Scene) -> None:
+    async def main(scene: ClientsHarness) -> None:
         first, _ = scene.cluster.create("t", partitions=2).partitions
         fill(first, *(f"v{number}" for number in range(30)))
         reader = make(scene, partition_bytes_max=200)

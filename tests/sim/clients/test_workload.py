@@ -11,7 +11,7 @@ from quorumlog.checker.history import Outcome
 from quorumlog.wire.errors import ErrorCode
 
 from .admin import Admin
-from .broker import NOBODY, Scene, run
+from .broker import NOBODY, ClientsHarness, run
 from .plan import ClientPlan, Op, TopicPlan, WorkloadPlan, draw_workload
 from .workload import Hang, Workload
 
@@ -28,14 +28,14 @@ def plan_of(*ops: Op, clients: tuple[ClientPlan, ...] = CLIENTS, topic: TopicPla
     return WorkloadPlan((topic,), clients, ops, later=(TopicPlan("later", 1, 3),))
 
 
-def work(scene: Scene, plan: WorkloadPlan) -> Workload:
+def work(scene: ClientsHarness, plan: WorkloadPlan) -> Workload:
     return Workload(plan, scene.wire, sorted(scene.cluster.nodes), scene.rng, scene.history.append)
 
 
-def run_drawn(seed: int) -> Scene:
+def run_drawn(seed: int) -> ClientsHarness:
     """Leaders move, a node is cut off for a while, another dies."""
 
-    async def main(scene: Scene) -> None:
+    async def main(scene: ClientsHarness) -> None:
         workload = work(scene, draw(seed))
         running = asyncio.create_task(workload.run())
         await asyncio.sleep(1.0)
@@ -105,7 +105,7 @@ def test_what_is_sent_to_a_topic_that_is_deleted_is_no_promise() -> None:
     delete = Op(1.0, 2, "delete-topic", "t")
 
     def outcome(plan: WorkloadPlan) -> Outcome:
-        async def main(scene: Scene) -> None:
+        async def main(scene: ClientsHarness) -> None:
             workload = work(scene, plan)
             await workload.run()
             await workload.finish(10)
@@ -122,7 +122,7 @@ def test_what_is_sent_to_a_topic_that_is_deleted_is_no_promise() -> None:
 def test_an_acknowledged_record_that_is_gone_is_found() -> None:
     """The last reading goes to the end and has not seen it."""
 
-    async def main(scene: Scene) -> None:
+    async def main(scene: ClientsHarness) -> None:
         clients = (ClientPlan("plain"), *CLIENTS[1:])
         workload = work(scene, plan_of(*(Op(0.5, 0, "send", "t", 0, value=f"v{n}") for n in range(3)), clients=clients))
         await workload.run()
@@ -137,7 +137,7 @@ def test_an_acknowledged_record_that_is_gone_is_found() -> None:
 def test_a_hang_names_the_reader_that_does_not_come_to_the_end() -> None:
     """A partition stays without a leader."""
 
-    async def main(scene: Scene) -> None:
+    async def main(scene: ClientsHarness) -> None:
         workload = work(scene, plan_of(Op(0.5, 1, "poll")))
         await workload.run()
         scene.cluster.move(scene.cluster.topics["t"].partitions[0], NOBODY)
@@ -150,7 +150,7 @@ def test_a_hang_names_the_reader_that_does_not_come_to_the_end() -> None:
 def test_a_hang_names_the_topic_that_nobody_creates() -> None:
     """With the last answer."""
 
-    async def main(scene: Scene) -> None:
+    async def main(scene: ClientsHarness) -> None:
         scene.cluster.admin_errors = [(ErrorCode.request_timed_out, False)] * 10_000
         workload = work(scene, plan_of())
         await workload.run()
@@ -163,7 +163,7 @@ def test_a_hang_names_the_topic_that_nobody_creates() -> None:
 def test_pending_operations_are_named() -> None:
     """A send that waits for a leader, a poll, a creation."""
 
-    async def main(scene: Scene) -> None:
+    async def main(scene: ClientsHarness) -> None:
         scene.cluster.admin_errors = [(ErrorCode.none, True)] + [(ErrorCode.not_controller, False)] * 1000
         ops = (Op(0.5, 2, "create-topic", "later"), Op(0.5, 0, "send", "later", 0, value="v0"), Op(0.5, 1, "poll"))
         workload = work(scene, plan_of(*ops))
@@ -183,7 +183,7 @@ def test_pending_operations_are_named() -> None:
 def test_an_admin_asks_again_until_the_answer_is_clear() -> None:
     """Done, though the answer was lost, counts as done; what it cannot get done it gives up, with the reason."""
 
-    async def main(scene: Scene) -> None:
+    async def main(scene: ClientsHarness) -> None:
         admin = Admin(scene.client())
         scene.cluster.admin_errors = [(ErrorCode.request_timed_out, True), (ErrorCode.none, True)] * 3
         assert (await admin.create_topic(TOPIC)).is_done
@@ -202,7 +202,7 @@ def test_an_admin_asks_again_until_the_answer_is_clear() -> None:
 def test_a_late_poll_is_left_out() -> None:
     """A reader that was held up for long does not poll for all that time afterwards."""
 
-    async def main(scene: Scene) -> None:
+    async def main(scene: ClientsHarness) -> None:
         ops = [Op(0.5 + number / 1000, 1, "poll") for number in range(100)]
         workload = work(scene, plan_of(*ops))
         await workload.run()

@@ -70,7 +70,7 @@ class Shown:
         self.watch.finish(self.sight())
 
 
-class Scene(Shown):
+class ReplicaSetHarness(Shown):
     """Three replicas of one partition, led by node 1 in epoch 1 and all in sync; nothing happens unless told."""
 
     def __init__(self, **settings: Any) -> None:

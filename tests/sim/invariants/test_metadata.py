@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from .sight import Violation
-from .stage import Scene, Shown, WatchedVoters, image_of, node_of
+from .stage import ReplicaSetHarness, Shown, WatchedVoters, image_of, node_of
 
 
 def fires(name: str, scene: Shown) -> str:
@@ -17,7 +17,7 @@ def fires(name: str, scene: Shown) -> str:
 
 def test_nodes_that_apply_the_same_log_at_their_own_pace() -> None:
     """One node is ahead, one far behind, one restarts and replays: all fine."""
-    scene = Scene()
+    scene = ReplicaSetHarness()
     old = scene.image()
     for _ in range(5):
         scene.decide()
@@ -35,7 +35,7 @@ def test_nodes_that_apply_the_same_log_at_their_own_pace() -> None:
 
 def test_images_that_differ_at_one_index() -> None:
     """A node has lost a setting of a topic, as a snapshot that forgets a kind of record would."""
-    scene = Scene()
+    scene = ReplicaSetHarness()
     scene.unclean = True
     scene.decide()
     scene.unclean = False
@@ -45,7 +45,7 @@ def test_images_that_differ_at_one_index() -> None:
 
 def test_an_image_that_goes_back() -> None:
     """A process never returns to an older image; the next process may begin with one."""
-    scene = Scene()
+    scene = ReplicaSetHarness()
     old = scene.image()
     scene.decide()
     scene.look()
@@ -55,7 +55,7 @@ def test_an_image_that_goes_back() -> None:
 
 def test_a_partition_that_goes_back() -> None:
     """A replica never returns to an older partition epoch."""
-    scene = Scene()
+    scene = ReplicaSetHarness()
     scene.decide()
     scene.learn()
     scene.look()
@@ -73,7 +73,7 @@ def test_a_partition_that_goes_back() -> None:
 )
 def test_epochs_that_do_not_rise(changes: dict[str, Any]) -> None:
     """Every change has its epoch."""
-    scene = Scene()
+    scene = ReplicaSetHarness()
     scene.decide(**changes)
     fires("epochs-rise", scene)
 

@@ -14,10 +14,10 @@ from tests.partitions.appending import inspect_and_append
 from tests.partitions.stage import TINY, TP, batch_of, changed
 
 from .sight import Violation
-from .stage import KEY, Scene, image_of
+from .stage import KEY, ReplicaSetHarness, image_of
 
 
-def fires(name: str, scene: Scene, act: Callable[[], object] | None = None) -> str:
+def fires(name: str, scene: ReplicaSetHarness, act: Callable[[], object] | None = None) -> str:
     """The message with which exactly this invariant is found broken, at the next look or by what is done."""
     with pytest.raises(Violation) as caught:
         (act or scene.look)()
@@ -27,7 +27,7 @@ def fires(name: str, scene: Scene, act: Callable[[], object] | None = None) -> s
 
 def test_a_healthy_partition_is_silent() -> None:
     """Records committed, replicas lagging, a crash, an election, a restart: nothing is broken, and all of it was seen."""
-    scene = Scene()
+    scene = ReplicaSetHarness()
     for text in "abc":
         scene.commit(text)
         scene.look()
@@ -55,7 +55,7 @@ def test_a_healthy_partition_is_silent() -> None:
 
 def test_looking_changes_nothing() -> None:
     """Neither bytes are read through the disk, nor does any replica stand elsewhere afterwards."""
-    scene = Scene()
+    scene = ReplicaSetHarness()
     scene.commit()
     before = [(disk.read_bytes, disk.sync_count, disk.appended_bytes) for disk in scene.disks.values()]
     positions = [partition.follower.position() for partition in scene.partitions.values()]
@@ -67,7 +67,7 @@ def test_looking_changes_nothing() -> None:
 
 def test_where_nothing_changed_no_invariant_is_asked() -> None:
     """The simulator looks thousands of times a second: a look at an unchanged cluster ends before the invariants."""
-    scene = Scene()
+    scene = ReplicaSetHarness()
     scene.commit()
     scene.look()
     assert scene.watch.model.look(scene.sight()) is None
@@ -82,7 +82,7 @@ def test_where_nothing_changed_no_invariant_is_asked() -> None:
 
 def test_two_leaders_in_one_epoch() -> None:
     """Another node acts as the leader of an epoch that has one."""
-    scene = Scene()
+    scene = ReplicaSetHarness()
     scene.partitions[2].replica.lead(leader_epoch=1, replicas=(1, 2, 3), isr=(1, 2, 3), now=0.0)
     scene.partitions[2].status.role = scene.partitions[1].role
     assert "node 1 (process 1)" in fires("one-leader-an-epoch", scene)
@@ -90,7 +90,7 @@ def test_two_leaders_in_one_epoch() -> None:
 
 def test_a_leader_that_goes_on_after_a_restart() -> None:
     """The same node, started anew, takes up the epoch that its dead process led."""
-    scene = Scene()
+    scene = ReplicaSetHarness()
     scene.crash(1)
     scene.start(1)
     scene.learn(1)
@@ -99,7 +99,7 @@ def test_a_leader_that_goes_on_after_a_restart() -> None:
 
 def test_a_new_leader_without_a_committed_record() -> None:
     """Node 3 never had the record, and leads the next epoch."""
-    scene = Scene()
+    scene = ReplicaSetHarness()
     scene.decide(isr=(1, 2))
     scene.learn()
     scene.produce(1, "a", followers=(2,))
@@ -111,7 +111,7 @@ def test_a_new_leader_without_a_committed_record() -> None:
 
 def test_a_leader_that_was_replaced_may_lack_records() -> None:
     """Node 1 does not know that node 2 leads and commits."""
-    scene = Scene()
+    scene = ReplicaSetHarness()
     scene.decide(leader=2, leader_epoch=2, isr=(2, 3))
     scene.learn(2, 3)
     scene.fetch(3, 2)
@@ -123,7 +123,7 @@ def test_a_leader_that_was_replaced_may_lack_records() -> None:
 
 def test_a_high_watermark_that_falls() -> None:
     """A leader takes back what it said."""
-    scene = Scene()
+    scene = ReplicaSetHarness()
     scene.commit()
     scene.look()
     scene.partitions[1].replica.high_watermark = 0
@@ -132,7 +132,7 @@ def test_a_high_watermark_that_falls() -> None:
 
 def test_a_high_watermark_beyond_what_the_leader_has_flushed() -> None:
     """It counts what it merely appended."""
-    scene = Scene()
+    scene = ReplicaSetHarness()
     inspect_and_append(scene.partitions[1], batch_of([b"a"]), acks=1, now=0.0, wall_ms=1000)
     scene.partitions[1].replica.high_watermark = 1
     fires("high-watermark-rises", scene)
@@ -140,7 +140,7 @@ def test_a_high_watermark_beyond_what_the_leader_has_flushed() -> None:
 
 def test_a_log_that_starts_beyond_what_is_committed() -> None:
     """Retention must not take what may still be cut off."""
-    scene = Scene()
+    scene = ReplicaSetHarness()
     scene.produce(1)
     scene.partitions[1].log.raise_start(1)
     fires("high-watermark-rises", scene)
@@ -148,7 +148,7 @@ def test_a_log_that_starts_beyond_what_is_committed() -> None:
 
 def test_records_deleted_below_the_high_watermark_are_allowed() -> None:
     """Deleted records, and replicas that follow the new start, miss nothing."""
-    scene = Scene()
+    scene = ReplicaSetHarness()
     for text in ("a" * 400, "b" * 400, "c" * 400, "d" * 400):
         scene.commit(text)
     scene.look()
@@ -165,7 +165,7 @@ def test_records_deleted_below_the_high_watermark_are_allowed() -> None:
 
 def test_segments_that_go_in_the_instant_in_which_they_are_committed() -> None:
     """A paused node comes back and does much at once: what was read before it was committed still counts."""
-    scene = Scene()
+    scene = ReplicaSetHarness()
     scene.produce(1, "a" * 900)
     scene.produce(1, "b" * 900)
     scene.look()
@@ -192,9 +192,9 @@ def test_segments_that_go_in_the_instant_in_which_they_are_committed() -> None:
 
 def test_a_follower_with_other_content_below_its_high_watermark() -> None:
     """Node 2 holds another record at the committed offset."""
-    scene = Scene()
+    scene = ReplicaSetHarness()
     scene.produce(1, "a")
-    twin = Scene()
+    twin = ReplicaSetHarness()
     twin.produce(1, "b")
     data = twin.partitions[1].reader.read(0, max_bytes=1000, up_to_end=True).buffers[0]
     scene.decide(isr=(1, 3))
@@ -210,7 +210,7 @@ def test_a_follower_with_other_content_below_its_high_watermark() -> None:
 
 def test_a_committed_record_that_is_cut_off() -> None:
     """A follower truncates below its high watermark, and goes on claiming it."""
-    scene = Scene()
+    scene = ReplicaSetHarness()
     scene.commit()
     scene.fetch(2)
     scene.look()
@@ -222,7 +222,7 @@ def test_a_committed_record_that_is_cut_off() -> None:
 def test_stored_bytes_that_do_not_fit() -> None:
     """A byte of a batch changes on the disk: broken, unless the simulator says that it did it."""
     for is_told in (False, True):
-        scene = Scene()
+        scene = ReplicaSetHarness()
         scene.commit()
         scene.look()
         path = scene.partitions[3].log.active.path
@@ -236,7 +236,7 @@ def test_stored_bytes_that_do_not_fit() -> None:
 
 def test_what_was_committed_is_not_learned_from_rotten_bytes() -> None:
     """A leader's batch rots between its append and its commit: its records are those that the followers have."""
-    scene = Scene(config=replace(TINY, quorumlog_dedup_window_ms=1000))
+    scene = ReplicaSetHarness(config=replace(TINY, quorumlog_dedup_window_ms=1000))
     scene.produce(1)
     scene.fetch(2)
     scene.fetch(3)
@@ -257,7 +257,7 @@ def test_what_was_committed_is_not_learned_from_rotten_bytes() -> None:
 
 def test_a_rotten_base_offset_in_a_log_with_gaps() -> None:
     """The simulator did it: the replica is not asked for what is committed, though the batch could follow a gap."""
-    scene = Scene()
+    scene = ReplicaSetHarness()
     scene.partitions[1].log.allow_gaps()
     scene.look()
     scene.commit()
@@ -271,7 +271,7 @@ def test_a_rotten_base_offset_in_a_log_with_gaps() -> None:
 def test_damage_without_a_cause() -> None:
     """A log that ends before its recovery point lost synced bytes; only a damaged disk excuses that."""
     for is_told in (False, True):
-        scene = Scene()
+        scene = ReplicaSetHarness()
         scene.commit("a" * 100)
         scene.commit("b" * 100)
         scene.look()
@@ -291,7 +291,7 @@ def test_damage_without_a_cause() -> None:
 
 def test_a_replica_that_declares_itself_damaged() -> None:
     """Nobody touched its disk, and its log is whole."""
-    scene = Scene()
+    scene = ReplicaSetHarness()
     scene.commit()
     scene.look()
     scene.partitions[3].status.damage = Damage(0, "the leader ends below the high watermark")
@@ -301,7 +301,7 @@ def test_a_replica_that_declares_itself_damaged() -> None:
 def test_the_only_complete_replica_is_in_doubt_and_leads() -> None:
     """Nobody else can know more. Without a damaged disk this would be a loss."""
     for is_rotten in (False, True):
-        scene = Scene()
+        scene = ReplicaSetHarness()
         scene.commit("a")
         scene.commit("b")
         scene.look()
@@ -324,12 +324,12 @@ def test_the_only_complete_replica_is_in_doubt_and_leads() -> None:
 
 def test_sequences() -> None:
     """In order, with a new epoch, by several producers: fine. A gap, a repeat or an older epoch is not."""
-    scene = Scene()
+    scene = ReplicaSetHarness()
     for sequence, epoch, producer in ((0, 0, 5), (1, 0, 5), (0, 0, 6), (0, 1, 5)):
         scene.commit(producer_id=producer, base_sequence=sequence, producer_epoch=epoch)
         scene.look()
     for sequence, epoch in ((2, 1), (0, 1), (2, 0)):
-        broken = Scene()
+        broken = ReplicaSetHarness()
         for at, of in ((0, 0), (0, 1)):
             broken.commit(producer_id=5, base_sequence=at, producer_epoch=of)
         broken.look()
@@ -343,7 +343,7 @@ def test_sequences() -> None:
 def test_a_producer_begins_behind_what_it_gave_up() -> None:
     """Only if that is everything before its first batch: else one that it still sends was overtaken."""
     for given_up, is_fine in (((range(2), range(2, 3)), True), ((range(2),), False), ((range(1, 3),), False), ((), False)):
-        scene = Scene()
+        scene = ReplicaSetHarness()
         for sequences in given_up:
             scene.watch.on_given_up("orders", 0, 5, sequences)
         scene.watch.on_given_up("orders", 0, 6, range(3))
@@ -359,7 +359,7 @@ def test_a_producer_begins_behind_what_it_gave_up() -> None:
 
 def test_a_header_without_the_time_of_its_records() -> None:
     """The leader believes what a careless producer wrote there."""
-    scene = Scene()
+    scene = ReplicaSetHarness()
     batch = changed(batch_of([b"a"]), max_timestamp=-1)
     inspect_and_append(scene.partitions[1], batch, acks=1, now=0.0, wall_ms=1000, by_coordinator=True)
     scene.commit("b")
@@ -371,7 +371,7 @@ def test_a_header_without_the_time_of_its_records() -> None:
 
 def test_an_in_sync_member_without_a_committed_record() -> None:
     """The leader counts an acknowledgment that node 3 never made."""
-    scene = Scene()
+    scene = ReplicaSetHarness()
     scene.produce(1, "a", followers=(2,))
     scene.partitions[1].leader.on_position(3, scene.partitions[3].follower.position(), 0.0)
     scene.partitions[1].leader.on_acknowledged(3, 1, 1, 0.0)
@@ -380,7 +380,7 @@ def test_an_in_sync_member_without_a_committed_record() -> None:
 
 def test_an_in_sync_member_that_has_not_synced() -> None:
     """Node 3 acknowledges what a power cut would take."""
-    scene = Scene()
+    scene = ReplicaSetHarness()
     scene.produce(1, "a", followers=(2,))
     scene.fetch(3)
     scene.partitions[1].leader.on_acknowledged(3, 1, 1, 0.0)
@@ -389,7 +389,7 @@ def test_an_in_sync_member_that_has_not_synced() -> None:
 
 def test_without_fsync_having_it_is_enough() -> None:
     """With flush.policy=os the operating system's memory counts, and a power cut may cost records."""
-    scene = Scene(settings=PartitionSettings(fsync=False))
+    scene = ReplicaSetHarness(settings=PartitionSettings(fsync=False))
     scene.produce(1, "a")
     for follower in (2, 3):
         scene.fetch(follower)
@@ -404,7 +404,7 @@ def test_without_fsync_having_it_is_enough() -> None:
 
 
 def test_an_excuse_ends_when_every_replica_has_all_records_again():
-    scene = Scene(settings=PartitionSettings(fsync=False))
+    scene = ReplicaSetHarness(settings=PartitionSettings(fsync=False))
     scene.commit()
     scene.look()
     scene.crash(3, power=True)
@@ -420,7 +420,7 @@ def test_an_excuse_ends_when_every_replica_has_all_records_again():
 
 @pytest.mark.parametrize("is_repaired", [True, False])
 def test_a_replica_counts_as_rotten_until_its_files_are_sound_and_it_is_in_sync(is_repaired):
-    scene = Scene()
+    scene = ReplicaSetHarness()
     scene.commit()
     scene.look()
     path = scene.partitions[3].log.active.path
@@ -440,7 +440,7 @@ def test_a_replica_counts_as_rotten_until_its_files_are_sound_and_it_is_in_sync(
 
 def test_a_member_that_is_down_counts_by_its_disk() -> None:
     """Node 3 dies; it stays in the set, and the others commit without it."""
-    scene = Scene()
+    scene = ReplicaSetHarness()
     scene.commit()
     scene.look()
     scene.crash(3)
@@ -456,7 +456,7 @@ def test_a_member_that_is_down_counts_by_its_disk() -> None:
 
 def test_an_eligible_member_must_be_complete() -> None:
     """The ELR promises the same as the ISR."""
-    scene = Scene()
+    scene = ReplicaSetHarness()
     scene.decide(isr=(1, 2))
     scene.learn()
     scene.produce(1, "a", followers=(2,))
@@ -467,7 +467,7 @@ def test_an_eligible_member_must_be_complete() -> None:
 
 def test_a_replaced_disk() -> None:
     """An empty disk is excused until the node has registered with it; if it is in the set then, that is broken."""
-    scene = Scene()
+    scene = ReplicaSetHarness()
     scene.commit()
     scene.look()
     scene.wipe(3)
@@ -484,7 +484,7 @@ def test_a_replaced_disk() -> None:
 
 def test_all_complete_replicas_lose_their_disks() -> None:
     """Nobody can have what is committed: that is no fault of the cluster's, and it is said."""
-    scene = Scene()
+    scene = ReplicaSetHarness()
     scene.decide(isr=(1,))
     scene.learn()
     scene.commit()
@@ -503,7 +503,7 @@ def test_all_complete_replicas_lose_their_disks() -> None:
 @pytest.mark.parametrize(("allowed", "asked"), [(True, False), (False, True), (False, False)])
 def test_unclean_elections(allowed: bool, asked: bool) -> None:
     """A leader that was not complete is excused where the topic allows it, or somebody asked for it."""
-    scene = Scene()
+    scene = ReplicaSetHarness()
     scene.unclean = allowed
     scene.decide(isr=(1, 2))
     scene.learn()
@@ -523,14 +523,14 @@ def test_unclean_elections(allowed: bool, asked: bool) -> None:
 @pytest.mark.parametrize("changes", [{"isr": (2, 3)}, {"isr": ()}, {"isr": (1, 4)}, {"isr": (1, 2), "elr": (2,)}])
 def test_an_in_sync_set_that_cannot_be(changes: dict[str, tuple[int, ...]]) -> None:
     """Without the leader, empty, with a stranger, with somebody twice."""
-    scene = Scene()
+    scene = ReplicaSetHarness()
     scene.decide(**changes)
     fires("in-sync-is-valid", scene)
 
 
 def test_a_leader_that_counts_too_few() -> None:
     """The controller put node 3 in, and the leader has not asked for it, or has forgotten that it did."""
-    scene = Scene()
+    scene = ReplicaSetHarness()
     scene.decide(isr=(1, 2))
     scene.learn()
     scene.look()
@@ -546,7 +546,7 @@ def test_a_leader_that_counts_too_few() -> None:
 
 def test_acknowledgments() -> None:
     """An acknowledged offset is committed at the next look."""
-    scene = Scene()
+    scene = ReplicaSetHarness()
     scene.commit()
     scene.watch.on_acknowledged("orders", 0, 0)
     scene.look()
@@ -556,7 +556,7 @@ def test_acknowledgments() -> None:
 
 def test_a_leader_that_dies_right_after_it_committed() -> None:
     """What it did in its last instant counts: the answer to the client is on its way already."""
-    scene = Scene()
+    scene = ReplicaSetHarness()
     scene.look()
     scene.commit()
     scene.crash(1)
@@ -567,7 +567,7 @@ def test_a_leader_that_dies_right_after_it_committed() -> None:
 
 def test_a_deleted_topic_proves_nothing() -> None:
     """Replicas of it may linger and do as they like; an answer may speak of it."""
-    scene = Scene()
+    scene = ReplicaSetHarness()
     scene.commit()
     scene.look()
     scene.index += 1
@@ -582,7 +582,7 @@ def test_a_deleted_topic_proves_nothing() -> None:
 
 def test_replicas_that_lack_records_at_the_end() -> None:
     """Healed, every replica that runs has everything."""
-    scene = Scene()
+    scene = ReplicaSetHarness()
     scene.decide(isr=(1, 2))
     scene.learn()
     scene.produce(1, "a", followers=(2,))

@@ -9,7 +9,7 @@ from confluent_kafka import KafkaError, KafkaException
 
 from quorumlog.local.memory.injection import error_named
 from quorumlog.testing import Cluster
-from tests.testing.reactions.calls import Call, Scene, prepare
+from tests.testing.reactions.calls import Call, PreparedCluster, prepare
 from tests.testing.reactions.table import NOT_COVERED, ROWS
 
 
@@ -38,7 +38,7 @@ def problem_of(api: str, call: Call, reaction: str, error: str) -> str:
     """How the client's reaction differs from the expected one. Each case has a new cluster."""
     raised = None
     with Cluster() as cluster:
-        scene = Scene(cluster, is_repeated=lambda: later.count > 0)
+        scene = PreparedCluster(cluster, is_repeated=lambda: later.count > 0)
         prepare(scene)
         fault = cluster.fail(api, error, times=1 if reaction == "retries" else None)
         later = cluster.delay(api, seconds=0, times=None)  # counts the requests that the older fault has spared

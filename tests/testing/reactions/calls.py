@@ -22,7 +22,7 @@ TIMEOUT_S = 30
 
 
 @dataclass(frozen=True, slots=True)
-class Scene:
+class PreparedCluster:
     """A cluster with one record in TOPIC. GROUP has committed the offset 0, and has no members."""
 
     cluster: Cluster
@@ -40,18 +40,18 @@ class Scene:
 @dataclass(frozen=True, slots=True)
 class Call:
     client: str
-    run: Callable[[Scene], object]
+    run: Callable[[PreparedCluster], object]
 
 
 class ReportedError(Exception):
     """An error that a client has returned or printed."""
 
 
-def of(client: str) -> Callable[[Callable[[Scene], object]], Call]:
+def of(client: str) -> Callable[[Callable[[PreparedCluster], object]], Call]:
     return lambda function: Call(client, function)
 
 
-def prepare(at: Scene) -> None:
+def prepare(at: PreparedCluster) -> None:
     at.cluster.create_topic(TOPIC, partitions=1)
     at.cluster.coordinator(GROUP)
     produce.run(at)
@@ -66,7 +66,7 @@ def until(is_done: Callable[[], object]) -> None:
 
 
 @of("confluent-kafka")
-def produce(at: Scene) -> None:
+def produce(at: PreparedCluster) -> None:
     errors: list[Any] = []
     producer = confluent.Producer(at.settings())
     producer.produce(TOPIC, b"order", on_delivery=lambda error, _: errors.append(error))
@@ -76,7 +76,7 @@ def produce(at: Scene) -> None:
 
 
 @of("confluent-kafka")
-def transact(at: Scene) -> None:
+def transact(at: PreparedCluster) -> None:
     producer = confluent.Producer(at.settings(transactional_id=TRANSACTION))
     producer.init_transactions(TIMEOUT_S)
     producer.begin_transaction()
@@ -87,7 +87,7 @@ def transact(at: Scene) -> None:
     producer.commit_transaction(TIMEOUT_S)
 
 
-def _consume(at: Scene, **settings: object) -> None:
+def _consume(at: PreparedCluster, **settings: object) -> None:
     def has_received() -> bool:
         message = consumer.poll(0.1)
         if message is not None and message.error():
@@ -106,7 +106,7 @@ consume_848 = Call("confluent-kafka", lambda at: _consume(at, group_protocol="co
 
 
 def admin(request: Callable[[Any], Any]) -> Call:
-    def call(at: Scene) -> None:
+    def call(at: PreparedCluster) -> None:
         client = AdminClient(at.settings())
         futures = request(client)
         for future in futures.values() if isinstance(futures, dict) else [futures]:
@@ -115,12 +115,12 @@ def admin(request: Callable[[Any], Any]) -> Call:
     return Call("confluent-kafka", call)
 
 
-def of_aiokafka(function: Callable[[Scene], Awaitable[None]]) -> Call:
+def of_aiokafka(function: Callable[[PreparedCluster], Awaitable[None]]) -> Call:
     return Call("aiokafka", lambda at: asyncio.run(asyncio.wait_for(function(at), TIMEOUT_S)))
 
 
 @of_aiokafka
-async def aio_transact(at: Scene) -> None:
+async def aio_transact(at: PreparedCluster) -> None:
     producer = aiokafka.AIOKafkaProducer(bootstrap_servers=at.servers, transactional_id=TRANSACTION)
     try:
         await producer.start()
@@ -141,7 +141,7 @@ MEMBER: dict[str, Any] = {
 
 
 @of_aiokafka
-async def aio_consume(at: Scene) -> None:
+async def aio_consume(at: PreparedCluster) -> None:
     consumer = aiokafka.AIOKafkaConsumer(TOPIC, bootstrap_servers=at.servers, **MEMBER)
     try:
         await consumer.start()
@@ -154,14 +154,14 @@ async def aio_consume(at: Scene) -> None:
 
 
 @of_aiokafka
-async def aio_skip_record(at: Scene) -> None:
+async def aio_skip_record(at: PreparedCluster) -> None:
     """Succeeds if the consumer starts at the end, although its group has committed an earlier offset."""
     async with aiokafka.AIOKafkaConsumer(TOPIC, bootstrap_servers=at.servers, group_id=GROUP) as consumer:
         assert await consumer.position(aiokafka.TopicPartition(TOPIC, 0)) == 1
 
 
 @of_aiokafka
-async def aio_authenticate(at: Scene) -> None:
+async def aio_authenticate(at: PreparedCluster) -> None:
     user = {"sasl_plain_username": "alice", "sasl_plain_password": "secret"}
     host, port = at.cluster.nodes[0].kafka.split(":")
     connection = await aiokafka.conn.create_conn(
@@ -171,20 +171,20 @@ async def aio_authenticate(at: Scene) -> None:
 
 
 @of("kafka-python")
-def py_produce(at: Scene) -> None:
+def py_produce(at: PreparedCluster) -> None:
     with closing(kafka.KafkaProducer(bootstrap_servers=at.servers)) as producer:
         producer.send(TOPIC, b"order").get(TIMEOUT_S)
 
 
 @of("kafka-python")
-def py_consume(at: Scene) -> None:
+def py_consume(at: PreparedCluster) -> None:
     with closing(kafka.KafkaConsumer(TOPIC, bootstrap_servers=at.servers, **MEMBER)) as consumer:
         until(lambda: consumer.poll(1000))
         consumer.commit(timeout_ms=TIMEOUT_S * 1000)
 
 
 @of("kafka-python")
-def py_change_leader(at: Scene) -> None:
+def py_change_leader(at: PreparedCluster) -> None:
     """A consumer validates its position when the leader's epoch has changed."""
     with closing(kafka.KafkaConsumer(bootstrap_servers=at.servers, auto_offset_reset="earliest")) as consumer:
         consumer.assign([kafka.TopicPartition(TOPIC, 0)])
@@ -195,7 +195,7 @@ def py_change_leader(at: Scene) -> None:
 
 
 def py_admin(request: Callable[[Any], object]) -> Call:
-    def call(at: Scene) -> None:
+    def call(at: PreparedCluster) -> None:
         with closing(kafka.KafkaAdminClient(bootstrap_servers=at.servers)) as client:
             result = repr(request(client))
         if re.search(r"(?<!No)Error|'error_code': [1-9]", result):  # some methods return errors, each in a form of its own
@@ -207,7 +207,7 @@ def py_admin(request: Callable[[Any], object]) -> Call:
 def tool(command: str) -> Call:
     """One of Kafka's tools. Raises LackingError."""
 
-    def call(at: Scene) -> None:
+    def call(at: PreparedCluster) -> None:
         name, *arguments = command.split()
         words = [*java_command(), name, "--bootstrap-server", at.servers, "--command-config", "/dev/null", *arguments]
         done = run(words, capture_output=True, text=True, timeout=4 * TIMEOUT_S, check=False)

@@ -53,7 +53,7 @@ def faults_of_processes(cluster: Cluster) -> list[Fault]:
 
 
 @dataclass(frozen=True, slots=True)
-class Scene:
+class SteadyCluster:
     """A cluster's steady clients, and who leads what while all is well."""
 
     bootstrap_servers: str
@@ -113,14 +113,14 @@ def measure_moves(contestant: Contestant, bench: Bench) -> Iterator[Figure]:
 @contextmanager
 def _scene(
     bootstrap: str, producer_settings: Mapping[str, int] | None = None, consumer_settings: Mapping[str, int] | None = None
-) -> Iterator[Scene]:
+) -> Iterator[SteadyCluster]:
     topic = new_topic(bootstrap, config=KEPT)
     wait_in_sync(bootstrap, topic, timeout_s=SYNC_TIMEOUT_S)
     with SteadyClients(bootstrap, topic, PARTITIONS, producer_settings or {}, consumer_settings) as clients:
-        yield Scene(bootstrap, clients, topic, preferred_leaders(bootstrap, topic))
+        yield SteadyCluster(bootstrap, clients, topic, preferred_leaders(bootstrap, topic))
 
 
-def _measure_fault(scene: Scene, fault: Fault) -> list[Figure]:
+def _measure_fault(scene: SteadyCluster, fault: Fault) -> list[Figure]:
     """What the victim led, and, where it was the controller, what others led: its replicas there were in sync as well.
 
     Clients that were there may notice only by their own timeouts that a node is silent; a new one shows when the cluster
@@ -143,7 +143,7 @@ def _measure_fault(scene: Scene, fault: Fault) -> list[Figure]:
     return figures
 
 
-def _waits(scene: Scene, case: str, partitions: list[int], struck_at: float, in_effect_at: float) -> list[Figure]:
+def _waits(scene: SteadyCluster, case: str, partitions: list[int], struck_at: float, in_effect_at: float) -> list[Figure]:
     """The time counts from the start of the fault. A record that was produced before the fault had its effect does not end it."""
     waits = {ACKNOWLEDGED: scene.clients.wait_acknowledged, READ: scene.clients.wait_read}
     striking_s = in_effect_at - struck_at
@@ -155,13 +155,13 @@ def _without(bootstrap: str, node: int) -> str:
     return ",".join(address for node_id, address in enumerate(bootstrap.split(","), 1) if node_id != node)
 
 
-def _victim(scene: Scene, *, of_controller: bool) -> int:
+def _victim(scene: SteadyCluster, *, of_controller: bool) -> int:
     controller = active_controller(scene.bootstrap_servers)
     candidates = sorted(set(scene.preferred.values()) - {controller})
     return controller if of_controller else candidates[0]
 
 
-def _measure_move(scene: Scene, cluster: Cluster, case: str) -> Figure:
+def _measure_move(scene: SteadyCluster, cluster: Cluster, case: str) -> Figure:
     """A node has restarted and led nothing; it gets back its leadership while records flow."""
     scene.wait_calm()
     node = _victim(scene, of_controller=False)
@@ -177,7 +177,7 @@ def _measure_move(scene: Scene, cluster: Cluster, case: str) -> Figure:
     return Figure(case, "longest time without acknowledgment", MS, 1e3 * silence)
 
 
-def _measure_rolling_restart(scene: Scene, cluster: Cluster) -> list[Figure]:
+def _measure_rolling_restart(scene: SteadyCluster, cluster: Cluster) -> list[Figure]:
     scene.wait_calm()
     started = time.monotonic()
     for node in sorted(set(scene.preferred.values())):

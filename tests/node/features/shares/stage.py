@@ -8,7 +8,7 @@ from quorumlog.wire.batches import iterate_headers
 from quorumlog.wire.codes import ApiKey
 from quorumlog.wire.ids import TopicPartition
 from quorumlog.wire.records.record import Record, build_batch, iterate_records
-from tests.node.handlers.stage import Stage
+from tests.node.handlers.stage import NodeHarness
 
 GAP, ACCEPT, RELEASE, REJECT, RENEW = range(5)
 TOPIC, GROUP = 2, 32
@@ -120,7 +120,7 @@ def records_in(data):
 
 @asynccontextmanager
 async def queue_with(settings=None, *, partitions=1, topic=None, **of_node):
-    stage = Stage(**of_node)
+    stage = NodeHarness(**of_node)
     await stage.start()
     queue = Queue(stage)
     queue.topic_id = await queue.create("jobs", partitions, **(topic or {}))

@@ -75,7 +75,7 @@ def on_virtual_time(test):
     return run
 
 
-class Stage:
+class TieringHarness:
     """It is also the node's client of the controller."""
 
     def __init__(self, objects: MemoryObjects | None = None, *, seed: int = 0, image=None, space=None, **settings) -> None:

@@ -15,7 +15,7 @@ from quorumlog.partitions.delays.schedule import Schedule
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from tests.metadata.given import image_of
 from tests.metadata.test_remote_logs import alteration
-from tests.node.features.tiering.stage import MERGING, TIERED, Stage, on_virtual_time
+from tests.node.features.tiering.stage import MERGING, TIERED, TieringHarness, on_virtual_time
 from tests.partitions.delays.stage import batch_of, inspect_and_append, record, replayed
 from tests.partitions.stage import send
 from tests.sorting import slow_except
@@ -24,17 +24,17 @@ SCRUBBING = {"remote_orphan_check_interval_ms": 2_000, "remote_scrub_interval_s"
 KEPT = TIERED | {"local.retention.bytes": "-1"}
 
 
-def remove(stage: Stage, key: str) -> bytes:
+def remove(stage: TieringHarness, key: str) -> bytes:
     return stage.objects.objects.pop(key)
 
 
-def flip(stage: Stage, key: str) -> bytes:
+def flip(stage: TieringHarness, key: str) -> bytes:
     sound = stage.objects.objects[key]
     stage.objects.objects[key] = sound[:7] + bytes([sound[7] ^ 1]) + sound[8:]
     return sound
 
 
-def remove_with_cached_copy(stage: Stage, key: str) -> bytes:
+def remove_with_cached_copy(stage: TieringHarness, key: str) -> bytes:
     stage.tiering.shared.cache.release(key, is_damaged=True)
     return remove(stage, key)
 
@@ -44,13 +44,15 @@ async def no_controller(_request, *, timeout_s: float):
 
 
 async def uploaded(configs=TIERED, **settings):
-    stage = Stage(image=replace(image_of((1,)), level=4), **{"remote_page_objects": 4, "remote_cache_bytes": 1_024} | settings)
+    stage = TieringHarness(
+        image=replace(image_of((1,)), level=4), **{"remote_page_objects": 4, "remote_cache_bytes": 1_024} | settings
+    )
     stage.fill(partition := await stage.topic(configs=configs), 60)
     await stage.settle()
     return stage, partition, await stage.read_all(partition)
 
 
-async def from_the_store(stage: Stage, partition) -> bytes:
+async def from_the_store(stage: TieringHarness, partition) -> bytes:
     stage.decide(alteration("orders", {"local.retention.bytes": "0"}))
     stage.elect(partition)
     await stage.settle(3)
@@ -153,7 +155,7 @@ async def test_the_local_part_of_a_lost_object_is_saved_and_the_object_can_be_pu
 
 @on_virtual_time
 async def test_merges_go_on_around_a_lost_object() -> None:
-    stage = Stage(**MERGING | {"remote_merge_objects": 12, "remote_page_objects": 512})
+    stage = TieringHarness(**MERGING | {"remote_merge_objects": 12, "remote_page_objects": 512})
     await stage.trickle(partition := await stage.topic(), 10)
     flip(stage, key := stage.keys("segments/")[2])
     await stage.trickle(partition, 60)
@@ -169,7 +171,7 @@ async def test_the_cache_gives_way_to_records_and_reads_continue_on_a_full_disk(
 
     stage, free = None, 24_000
     space = DiskSpace(lambda: Volume(100_000, free - cached()), least_free=4_000)
-    stage = Stage(space=space)
+    stage = TieringHarness(space=space)
     stage.fill(partition := await stage.topic(), 200)
     await stage.settle()
     data = await stage.read_all(partition)
@@ -200,7 +202,7 @@ async def test_local_retention_waits_for_a_repair() -> None:
 @on_virtual_time
 async def test_the_parts_in_an_older_copy_of_the_bucket_replace_a_merged_object(local_bytes: str) -> None:
     settings = {"remote_merge_objects": 6, "remote_page_objects": 512, "remote_object_bytes": 50_000}
-    stage, copy = Stage(**MERGING | SCRUBBING | settings), {}
+    stage, copy = TieringHarness(**MERGING | SCRUBBING | settings), {}
     partition = await stage.topic(configs=TIERED | {"local.retention.bytes": local_bytes})
     await stage.settle(1)
     for count in (5, 5, 5, 5, 5, 1):
@@ -256,7 +258,7 @@ async def test_a_rebuild_takes_no_upload_that_an_unclean_election_has_dropped() 
     await first.tiering.close()
     first.elect(old)
     dropped = {key: data for key, data in first.objects.objects.items() if b"dropped" in data}
-    stage = Stage(first.objects, image=first.cluster.image)
+    stage = TieringHarness(first.objects, image=first.cluster.image)
     stage.fill(partition := await stage.partition(), 1)
     await stage.settle()
     for key in (stage.keys("segments/")[-1], *stage.keys("manifests/")):
@@ -294,7 +296,7 @@ async def test_one_wrong_download_is_no_loss() -> None:
 
 @on_virtual_time
 async def test_an_object_without_room_on_the_disk_does_not_keep_out_smaller_ones() -> None:
-    stage = Stage(space=DiskSpace(lambda: Volume(100_000, 5_000), least_free=4_000))
+    stage = TieringHarness(space=DiskSpace(lambda: Volume(100_000, 5_000), least_free=4_000))
     send(partition := await stage.topic(), [bytes(5_000)])
     stage.fill(partition, 40)
     await stage.settle()
@@ -327,7 +329,9 @@ async def test_a_gap_before_delivered_delayed_records_stops_no_upload() -> None:
 
 @on_virtual_time
 async def test_some_parts_of_a_lost_object_are_used_and_the_object_can_still_be_put_back() -> None:
-    stage = Stage(**MERGING | SCRUBBING | {"remote_merge_objects": 6, "remote_page_objects": 512, "remote_object_bytes": 50_000})
+    stage = TieringHarness(
+        **MERGING | SCRUBBING | {"remote_merge_objects": 6, "remote_page_objects": 512, "remote_object_bytes": 50_000}
+    )
     partition, copy = await stage.topic(), {}
     for count in (0, 5, 5, 5, 5, 5, 1):
         copy = {key: stage.objects.objects[key] for key in stage.keys("segments/")[1:3]}

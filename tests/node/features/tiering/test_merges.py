@@ -12,14 +12,14 @@ from quorumlog.partitions.remote.manifest import decode_head
 from quorumlog.wire.batches import iterate_headers
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from tests.metadata.test_remote_logs import alteration
-from tests.node.features.tiering.stage import MERGING, Stage, on_virtual_time
+from tests.node.features.tiering.stage import MERGING, TieringHarness, on_virtual_time
 from tests.partitions.transactions import end, write
 from tests.sorting import slow_except
 
 
 async def unmerged(count: int, **settings):
     """A node with these settings, an empty disk, and a remote log of so many small objects."""
-    first = Stage(**MERGING | {"remote_merge_objects": 0})
+    first = TieringHarness(**MERGING | {"remote_merge_objects": 0})
     await first.trickle(old := await first.topic(), count)
     await first.settle(1)
     data = await first.read_all(old)
@@ -27,7 +27,7 @@ async def unmerged(count: int, **settings):
     first.elect(old)
     first.objects.faults = ObjectFaults(delay_s=0.1)
     assert len(first.keys("segments/")) > 0.9 * count
-    stage = Stage(first.objects, image=first.cluster.image, **MERGING | settings)
+    stage = TieringHarness(first.objects, image=first.cluster.image, **MERGING | settings)
     return stage, await stage.partition(), data
 
 
@@ -66,7 +66,7 @@ async def test_retention_passes_many_pages_in_one_check() -> None:
 @pytest.mark.parametrize("seed", slow_except([0], range(6)))
 @on_virtual_time
 async def test_the_bucket_ends_with_each_retained_record_and_no_orphan(seed: int) -> None:
-    rng, stage = random.Random(seed), Stage(MemoryObjects(seed=seed), remote_orphan_check_interval_ms=3_000, **MERGING)
+    rng, stage = random.Random(seed), TieringHarness(MemoryObjects(seed=seed), remote_orphan_check_interval_ms=3_000, **MERGING)
     partition = await stage.topic()
     stage.objects.faults = ObjectFaults(
         jitter_s=0.05, failing=0.02, lost_responses=0.02, late_writes=0.02, late_s=2, stale_listings_s=1, flipped_bits=0.02
@@ -88,7 +88,7 @@ async def test_the_bucket_ends_with_each_retained_record_and_no_orphan(seed: int
 
 @on_virtual_time
 async def test_the_newest_manifest_keeps_its_objects_if_a_merge_is_recorded_late() -> None:
-    stage = Stage(**MERGING | {"remote_page_objects": 512})
+    stage = TieringHarness(**MERGING | {"remote_page_objects": 512})
     partition, held, extended = await stage.topic(), [], asyncio.Event()
     await stage.settle(1)
 
@@ -114,7 +114,7 @@ async def test_the_newest_manifest_keeps_its_objects_if_a_merge_is_recorded_late
 
 @on_virtual_time
 async def test_an_abort_whose_marker_is_lost_does_not_reach_into_later_objects() -> None:
-    first = Stage(**MERGING | {"remote_merge_objects": 0})
+    first = TieringHarness(**MERGING | {"remote_merge_objects": 0})
     old = await first.topic()
     write(old, [b"aborted"], producer_id=1)
     write(old, [b"open"], producer_id=2)
@@ -123,7 +123,7 @@ async def test_an_abort_whose_marker_is_lost_does_not_reach_into_later_objects()
     await first.settle(2)
     await first.tiering.close()
     first.elect(old)
-    stage = Stage(first.objects, image=replace(first.cluster.image), **MERGING)
+    stage = TieringHarness(first.objects, image=replace(first.cluster.image), **MERGING)
     write(partition := await stage.partition(), [b"committed"], producer_id=1)
     end(partition, producer_id=1, commit=True)
     await stage.trickle(partition, 20)

@@ -11,7 +11,7 @@ from quorumlog.metadata.requests import TrimRemote
 from quorumlog.node.features.tiering.cache import DIRECTORY
 from quorumlog.wire.batches import iterate_headers
 from quorumlog.wire.errors import ClusterError
-from tests.node.features.tiering.stage import MERGING, Stage, on_virtual_time
+from tests.node.features.tiering.stage import MERGING, TieringHarness, on_virtual_time
 from tests.partitions.searching import at_once
 from tests.partitions.stage import joined, send
 from tests.partitions.transactions import end, write
@@ -20,7 +20,7 @@ from tests.sorting import slow_except
 LARGE = MERGING | {"remote_object_bytes": 80_000, "remote_cache_bytes": 80_000, "remote_merge_objects": 2}
 
 
-async def twins(stage: Stage, rng: random.Random):
+async def twins(stage: TieringHarness, rng: random.Random):
     """Timestamps in no order, leader epochs, and transactions that span several objects."""
     both = await stage.topic(), await stage.topic("twin", {"retention.ms": "-1"})
     sequences = dict.fromkeys(range(3), 0)
@@ -48,7 +48,7 @@ async def twins(stage: Stage, rng: random.Random):
 @pytest.mark.parametrize("seed", slow_except([0], range(4)))
 @on_virtual_time
 async def test_each_offset_and_time_reads_as_without_tiering(seed: int, settings: dict) -> None:
-    rng, stage = random.Random(seed), Stage(**{"remote_cache_bytes": 6_000} | settings)
+    rng, stage = random.Random(seed), TieringHarness(**{"remote_cache_bytes": 6_000} | settings)
     tiered, twin = await twins(stage, rng)
     assert 50 < tiered.log.start_offset <= tiered.tier.end_offset == twin.last_stable_offset
     assert (stage.tiering.shared.merged_objects > 0) == (settings is LARGE)
@@ -71,7 +71,7 @@ async def test_each_offset_and_time_reads_as_without_tiering(seed: int, settings
 
 @on_virtual_time
 async def test_a_reader_needs_each_object_once_and_rarely_waits_for_it() -> None:
-    stage = Stage()
+    stage = TieringHarness()
     partition = await stage.topic()
     stage.fill(partition, 300)
     await stage.settle()
@@ -85,7 +85,7 @@ async def test_a_reader_needs_each_object_once_and_rarely_waits_for_it() -> None
 
 @on_virtual_time
 async def test_a_search_by_time_downloads_one_object() -> None:
-    stage = Stage()
+    stage = TieringHarness()
     partition = await stage.topic()
     for timestamp in range(100):
         send(partition, [bytes(200)], timestamp=timestamp)
@@ -98,7 +98,7 @@ async def test_a_search_by_time_downloads_one_object() -> None:
 
 @on_virtual_time
 async def test_a_damaged_object_is_not_served_and_is_named() -> None:
-    stage = Stage()
+    stage = TieringHarness()
     partition = await stage.topic()
     stage.fill(partition, 20)
     await stage.settle()
@@ -115,7 +115,7 @@ async def test_a_damaged_object_is_not_served_and_is_named() -> None:
 
 @on_virtual_time
 async def test_a_damaged_copy_in_the_cache_is_downloaded_again() -> None:
-    stage = Stage()
+    stage = TieringHarness()
     partition = await stage.topic()
     stage.fill(partition, 20)
     await stage.settle()
@@ -128,7 +128,7 @@ async def test_a_damaged_copy_in_the_cache_is_downloaded_again() -> None:
 
 @on_virtual_time
 async def test_more_readers_than_the_cache_has_room_for_all_finish() -> None:
-    stage = Stage(remote_cache_bytes=2_000)
+    stage = TieringHarness(remote_cache_bytes=2_000)
     partitions = [await stage.topic(f"t{number}") for number in range(5)]
     for partition in partitions:
         stage.fill(partition, 30)
@@ -139,7 +139,7 @@ async def test_more_readers_than_the_cache_has_room_for_all_finish() -> None:
 
 @on_virtual_time
 async def test_prefetching_does_not_keep_out_a_large_object() -> None:
-    stage = Stage(remote_cache_bytes=6_000)
+    stage = TieringHarness(remote_cache_bytes=6_000)
     partition = await stage.topic()
     for _ in range(3):
         send(partition, [bytes(5_900)])
@@ -151,7 +151,7 @@ async def test_prefetching_does_not_keep_out_a_large_object() -> None:
 
 @on_virtual_time
 async def test_a_reader_of_committed_records_waits_for_one_object() -> None:
-    stage = Stage()
+    stage = TieringHarness()
     partition = await stage.topic()
     write(partition, [b"aborted"], producer_id=1)
     stage.fill(partition, 200)
@@ -166,7 +166,7 @@ async def test_a_reader_of_committed_records_waits_for_one_object() -> None:
 @on_virtual_time
 async def test_readers_that_return_only_every_few_seconds_get_their_objects() -> None:
     """As the fetches of one connection do, which are served one after another."""
-    stage = Stage(remote_cache_bytes=2_000)
+    stage = TieringHarness(remote_cache_bytes=2_000)
     partitions = [await stage.topic(f"t{number}") for number in range(4)]
     for partition in partitions:
         stage.fill(partition, 30)
@@ -181,7 +181,7 @@ async def test_readers_that_return_only_every_few_seconds_get_their_objects() ->
 
 @on_virtual_time
 async def test_a_damaged_object_is_downloaded_rarely_and_stays_a_failure_beside_sound_ones() -> None:
-    stage = Stage()
+    stage = TieringHarness()
     partition = await stage.topic()
     stage.fill(partition, 40)
     await stage.settle()
@@ -197,7 +197,7 @@ async def test_a_damaged_object_is_downloaded_rarely_and_stays_a_failure_beside_
 @pytest.mark.parametrize("seed", range(2))
 @on_virtual_time
 async def test_each_leader_epoch_ends_as_without_tiering(seed: int) -> None:
-    tiered, twin = await twins(Stage(), random.Random(seed))
+    tiered, twin = await twins(TieringHarness(), random.Random(seed))
     assert len(tiered.log.epochs.epochs) + 1 < len(twin.log.epochs.epochs)
     for epoch in range(twin.leader_epoch + 2):
         assert tiered.reader.offset_for_leader_epoch(epoch) == twin.reader.offset_for_leader_epoch(epoch)
@@ -205,7 +205,7 @@ async def test_each_leader_epoch_ends_as_without_tiering(seed: int) -> None:
 
 @on_virtual_time
 async def test_only_the_end_of_an_old_epoch_waits_for_the_manifest() -> None:
-    stage = Stage()
+    stage = TieringHarness()
     partition = await stage.topic()
     for epoch in (1, 2, 3):
         stage.fill(partition, 20)

@@ -9,14 +9,14 @@ from quorumlog.metadata.records import PartitionChange, RemoteRecord
 from quorumlog.metadata.requests import DeleteTopics, TopicReference, TrimRemote
 from quorumlog.partitions.results import OutOfRange, Position
 from tests.metadata.test_remote_logs import alteration
-from tests.node.features.tiering.stage import TIERED, Stage, on_virtual_time
+from tests.node.features.tiering.stage import TIERED, TieringHarness, on_virtual_time
 from tests.partitions.stage import state_of
 from tests.partitions.transactions import end, write
 
 
 @on_virtual_time
 async def test_the_timer_uploads_an_idle_partition_up_to_an_open_transaction() -> None:
-    stage = Stage(remote_upload_interval_ms=10_000)
+    stage = TieringHarness(remote_upload_interval_ms=10_000)
     partition = await stage.topic()
     stage.fill(partition, 1)
     write(partition, [b"open"], producer_id=1)
@@ -35,7 +35,7 @@ async def test_the_timer_uploads_an_idle_partition_up_to_an_open_transaction() -
 @pytest.mark.parametrize("faults", [ObjectFaults(failing=1), ObjectFaults(hanging=1), ObjectFaults(late_writes=1, late_s=3)])
 @on_virtual_time
 async def test_records_stay_on_the_disk_while_the_store_fails(faults: ObjectFaults) -> None:
-    stage = Stage()
+    stage = TieringHarness()
     partition = await stage.topic()
     await stage.settle(3)
     stage.objects.faults = faults
@@ -58,7 +58,7 @@ async def test_a_store_that_keeps_less_than_it_acknowledges_is_noticed() -> None
         async def put(self, key, data, **how) -> None:
             await super().put(key, data[:-1] if "segments" in key else data, **how)
 
-    stage = Stage(Forgetful())
+    stage = TieringHarness(Forgetful())
     partition = await stage.topic()
     stage.fill(partition, 30)
     await stage.settle()
@@ -67,7 +67,7 @@ async def test_a_store_that_keeps_less_than_it_acknowledges_is_noticed() -> None
 
 @on_virtual_time
 async def test_a_new_leader_loads_a_manifest_with_pages_and_expires_them() -> None:
-    stage = Stage(remote_page_objects=5)
+    stage = TieringHarness(remote_page_objects=5)
     partition = await stage.topic()
     stage.fill(partition, 200)
     await stage.settle()
@@ -85,7 +85,7 @@ async def test_a_new_leader_loads_a_manifest_with_pages_and_expires_them() -> No
 
 @on_virtual_time
 async def test_after_the_loss_of_a_manifest_and_an_object_uploads_resume_when_its_records_are_deleted() -> None:
-    stage = Stage()
+    stage = TieringHarness()
     partition = await stage.topic()
     stage.fill(partition, 30)
     await stage.settle()
@@ -104,7 +104,7 @@ async def test_after_the_loss_of_a_manifest_and_an_object_uploads_resume_when_it
 
 @on_virtual_time
 async def test_records_expire_by_age_in_the_store_and_on_the_disk() -> None:
-    stage = Stage()
+    stage = TieringHarness()
     partition = await stage.topic(configs=TIERED | {"retention.ms": "20000"})
     stage.fill(partition, 30)
     await stage.settle(15)
@@ -115,7 +115,7 @@ async def test_records_expire_by_age_in_the_store_and_on_the_disk() -> None:
 
 @on_virtual_time
 async def test_a_pause_keeps_all_records_and_leaves_no_gap() -> None:
-    stage = Stage()
+    stage = TieringHarness()
     partition = await stage.topic()
     stage.fill(partition, 30)
     await stage.settle()
@@ -131,7 +131,7 @@ async def test_a_pause_keeps_all_records_and_leaves_no_gap() -> None:
 
 @on_virtual_time
 async def test_the_objects_of_deleted_and_switched_off_topics_are_deleted_and_no_others() -> None:
-    stage = Stage()
+    stage = TieringHarness()
     deleted, switched, kept = [await stage.topic(name) for name in ("deleted", "switched", "kept")]
     for partition in (deleted, switched, kept):
         stage.fill(partition, 30)
@@ -151,13 +151,13 @@ async def test_the_objects_of_deleted_and_switched_off_topics_are_deleted_and_no
 @on_virtual_time
 async def test_a_second_cluster_with_the_same_id_changes_nothing_in_the_prefix(removed: str) -> None:
     """Without the keys that contain `s/`, only the metadata is left."""
-    first = Stage()
+    first = TieringHarness()
     first.fill(await first.topic(), 30)
     await first.settle()
     await first.tiering.close()
     for key in first.keys(removed):
         del first.objects.objects[key]
-    before, second = dict(first.objects.objects), Stage(first.objects, seed=1)
+    before, second = dict(first.objects.objects), TieringHarness(first.objects, seed=1)
     partition = await second.topic()
     second.fill(partition, 30)
     await second.settle(20)
@@ -167,9 +167,9 @@ async def test_a_second_cluster_with_the_same_id_changes_nothing_in_the_prefix(r
 
 @on_virtual_time
 async def test_a_node_with_another_store_than_its_cluster_uploads_nothing() -> None:
-    first = Stage()
+    first = TieringHarness()
     await first.settle(3)
-    other = Stage(image=first.cluster.image)
+    other = TieringHarness(image=first.cluster.image)
     other.fill(await other.topic(), 30)
     await other.settle()
     assert (other.tiering.state, other.keys("")) == ("refused", [])
@@ -180,7 +180,7 @@ async def test_a_node_with_another_store_than_its_cluster_uploads_nothing() -> N
 @on_virtual_time
 async def test_an_unclean_leader_continues_at_the_end_of_the_remote_log(own_records: int) -> None:
     """Its log is empty, shorter, or longer with records that were never committed."""
-    first = Stage()
+    first = TieringHarness()
     lost = await first.topic()
     image = first.cluster.image
     first.commit([PartitionChange(lost.topic_id, 0, 1, leader_epoch=1)])
@@ -188,7 +188,7 @@ async def test_an_unclean_leader_continues_at_the_end_of_the_remote_log(own_reco
     await first.settle()
     data = await first.read_all(lost)
     await first.tiering.close()
-    second = Stage(first.objects, image=replace(image, bucket=first.cluster.image.bucket))
+    second = TieringHarness(first.objects, image=replace(image, bucket=first.cluster.image.bucket))
     partition = await second.partition()
     second.fill(partition, own_records)
     first.commit([PartitionChange(lost.topic_id, 0, 2, leader_epoch=2)])
@@ -210,7 +210,7 @@ async def test_an_unclean_leader_continues_at_the_end_of_the_remote_log(own_reco
 )
 @on_virtual_time
 async def test_a_new_replica_skips_what_is_in_the_store_if_local_retention_is_limited(configs: dict, start: int) -> None:
-    stage = Stage()
+    stage = TieringHarness()
     partition = await stage.topic(configs=TIERED | configs)
     stage.fill(partition, 30)
     await stage.settle()
@@ -222,16 +222,16 @@ async def test_a_new_replica_skips_what_is_in_the_store_if_local_retention_is_li
 
 @on_virtual_time
 async def test_a_cluster_with_older_metadata_than_the_store_deletes_nothing_until_an_operator_agrees() -> None:
-    first = Stage()
+    first = TieringHarness()
     await first.settle(4)
     older = first.cluster.image
     first.fill(await first.topic(), 200)
     await first.settle()
     await first.tiering.close()
-    before, copy = dict(first.objects.objects), Stage(first.objects, image=older, seed=1)
+    before, copy = dict(first.objects.objects), TieringHarness(first.objects, image=older, seed=1)
     await copy.settle(3)
     await copy.tiering.close()
-    later = Stage(first.objects, image=replace(copy.cluster.image, index=10_000), seed=2)
+    later = TieringHarness(first.objects, image=replace(copy.cluster.image, index=10_000), seed=2)
     await later.settle(20)
     assert (later.tiering.state, later.objects.objects) == ("refused", before)
     assert "has newer metadata than this cluster" in later.tiering.health.error
@@ -243,7 +243,7 @@ async def test_a_cluster_with_older_metadata_than_the_store_deletes_nothing_unti
 
 @on_virtual_time
 async def test_a_leader_finds_the_manifest_whose_record_the_metadata_has_lost() -> None:
-    stage = Stage()
+    stage = TieringHarness()
     partition = await stage.topic()
     stage.fill(partition, 30)
     await stage.settle()
@@ -258,7 +258,7 @@ async def test_a_leader_finds_the_manifest_whose_record_the_metadata_has_lost() 
 
 @on_virtual_time
 async def test_the_limit_of_size_frees_the_disk_of_a_new_leader_without_its_store() -> None:
-    stage = Stage()
+    stage = TieringHarness()
     partition = await stage.topic(configs=TIERED | {"retention.bytes": "10000"})
     stage.fill(partition, 30)
     await stage.settle()
