@@ -187,7 +187,7 @@ class WriteBatch:
         self.operations.append(("delete", key, b""))
 
     def delete_range(self, start: bytes, end: bytes) -> None:
-        """Remove every key with start <= key < end."""
+        """Add to the batch the removal of every key with start <= key < end."""
         self.operations.append(("delete_range", start, end))
 
     def __bool__(self) -> bool:

@@ -39,7 +39,7 @@ class Reclaimer:
             yield
 
     def close_file(self, fd: int) -> None:
-        """Close a descriptor: in the background if its file is large and deleted, otherwise at once."""
+        """Close a descriptor: in the background if its file is large and deleted and the queue has room, otherwise at once."""
         with suppress(OSError):  # a file system that has failed
             status = os.fstat(fd)
             if status.st_nlink == 0 and _is_large(status) and self._free_slots.acquire(blocking=False):

@@ -81,7 +81,10 @@ class Broker:
     probation: Evidence | None = None  # while it counts as slow
 
     def endpoint(self, listener: str) -> Endpoint | None:
-        """Return the broker's address for clients of the named listener, or None if it has no such listener."""
+        """Return the broker's address for clients of the named listener, or None if it has no such listener.
+
+        A broker that registered without a list of listeners has one address, `kafka`, which is returned for every name.
+        """
         if not self.listeners:
             return self.kafka
         return next(

@@ -136,7 +136,10 @@ def _redact(value: Any, known_settings: frozenset[str], budget: Iterator[int]) -
 
 
 def _errors(body: Any) -> Iterator[dict[str, Any]]:
-    """Yield the error name and the string fields of each nested dictionary that has a nonzero `error_code`."""
+    """Yield the error name and the string fields of each dictionary in a response body that has a nonzero `error_code`.
+
+    `error_message` is left out. The search descends through lists and tuples, not into a field that is itself a dictionary.
+    """
     if isinstance(body, dict):
         code = body.get("error_code", ErrorCode.none)
         if code:

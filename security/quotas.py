@@ -8,7 +8,7 @@ it, except that a limit which names "each" is separate for each user or client i
     client id B                     each client id
 
 Each client has a burst reserve of ten seconds' worth, which refills at the rate of the limit. For example, with a limit of 1
-MB/s, an idle client that sends 12 MB at once must wait 2 s. If it then sends another 1 MB, it must wait 1 s.
+MB/s, an idle client that sends 12 MB at once must wait 2 s. If it sends another 1 MB after that wait, it must wait 1 s.
 
 Kafka adds up the last eleven seconds instead, except for partition mutations (KIP-599). It forgets a whole burst after eleven
 seconds, so a client that is always too fast repeatedly sends ten seconds' worth at once.

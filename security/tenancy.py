@@ -23,7 +23,7 @@ READING = frozenset((Operation.READ, Operation.DESCRIBE, Operation.DESCRIBE_CONF
 
 
 class Relation(Enum):
-    """The relation of a client to a resource, in terms of the tenants to which they belong."""
+    """Whether a client and a resource belong to no tenant, to the same one, or the client is a guest or an outsider there."""
 
     NONE = auto()  # neither belongs to a tenant
     OWNER = auto()  # both belong to the same tenant
@@ -51,8 +51,8 @@ def relation_of(tenants: Tenants, principal: str, resource_type: ResourceType, n
 def rules_that_count(about: Iterable[Acl], relation: Relation, operation: Operation) -> list[Acl]:
     """Filter a resource's ACLs down to those that apply if the client or the resource belongs to a tenant.
 
-    Every DENY applies. An ALLOW must name a specific user. For a guest, it must also be about reading a topic, and not about all
-    topics.
+    Every DENY applies. An ALLOW must name a specific user. For a guest (a tenant's user outside that tenant's prefix), it must
+    also be about reading a topic, and not about all topics.
     """
 
     def grants(acl: Acl) -> bool:

@@ -45,7 +45,7 @@ class Fork:
 
 
 class Inherited(NamedTuple):
-    """The prefix of an ancestor's partition that a topic has inherited."""
+    """The offset below which a partition has the same records as its ancestor, with a leader epoch to check for truncation."""
 
     end: Offset  # or STILL_COPIED
     leader_epoch: LeaderEpoch  # -1, or one for OffsetForLeaderEpoch, which shows whether that part was truncated since

@@ -75,7 +75,7 @@ def _packed_if_ordinary(cursor: Cursor, version: int) -> PackedTopics | tuple[Fe
 
 
 def _packed(data: bytes, version: int) -> tuple[PackedTopics, int]:
-    """Split the array of topics at the start of `data` into runs, and return them with the array's size in bytes.
+    """Split the array of topics at the start of `data` into its undecoded items, and return them with its size in bytes.
 
     Raises DecodeError or IndexError if the topics cannot be packed.
     """

@@ -49,7 +49,9 @@ class Placeholders:
         self._records_left = PARSED_RECORDS_MAX
 
     def or_batches(self, buffers: Sequence[Buffer], offset: Offset, *, is_at_end: bool = False) -> Sequence[Buffer]:
-        """Return batches with the same records if one of the records is at or after `offset`, and otherwise a placeholder.
+        """Return the batches to send for a fetch at `offset`: these, or a placeholder if they have no record at or after it.
+
+        A placeholder is a made-up batch whose one record the consumer skips, which moves it past the offsets without records.
 
         If nothing can be read after them (`is_at_end`), the batches end with their last record. The consumer then fetches the
         remaining offsets, and gets a placeholder: only a record moves the position that librdkafka reports and commits.
