@@ -28,7 +28,10 @@ CA_LIFE = datetime.timedelta(days=3650)
 
 
 class CertificateError(Exception):
-    """An existing file cannot be used: its key or certificate is missing, it belongs to another cluster, or it cannot be read."""
+    """The error for certificates that cannot be made or reused.
+
+    For example, the cluster id is too long, or an existing pair is incomplete, unreadable or of another cluster.
+    """
 
 
 @dataclass(frozen=True, slots=True)

@@ -112,7 +112,7 @@ class LocalCluster(Controls):
         return self._processes.nodes
 
     def status(self) -> list[NodeStatus]:
-        """Return the current status of each node: ready, running, paused or stopped."""
+        """Return a list with one `NodeStatus` per node: its process id, and whether it is ready, running, paused or stopped."""
         return self._processes.status()
 
     def states(self) -> dict[int, str]:

@@ -80,7 +80,10 @@ def quorumlog_shared(pytestconfig: pytest.Config) -> Iterator[Cluster]:
 
 @pytest.fixture
 def quorumlog(request: pytest.FixtureRequest) -> Iterator[Cluster]:
-    """Provide a cluster that runs in this process. After the test, its faults are ended and the test's topics are deleted."""
+    """Provide a cluster that runs in this process: the shared one, or a new one if the test has the marker `quorumlog`.
+
+    After the test, the shared cluster's faults are ended, and the test's topics and group members are removed.
+    """
     from quorumlog.testing.sharing import borrowed
 
     if marker := request.node.get_closest_marker("quorumlog"):

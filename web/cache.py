@@ -23,7 +23,8 @@ class _Entry:
 class Cache:
     """A thread-safe cache of recent results, which evicts the least recently used key.
 
-    A cache belongs to one user's session. If several threads need the same key, one reads it and the others get its result.
+    If several threads need the same key, one reads it and the others get its result. The cache does not check permissions:
+    results that depend on the user need a cache per user, or a key that identifies the user.
     """
 
     def __init__(self, entries_max: int = ENTRIES_MAX) -> None:

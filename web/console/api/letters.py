@@ -196,7 +196,7 @@ class LettersReplayed:
 
 @router.get("/letters/topics")
 def letter_topics(viewer: Viewing) -> LetterTopics:
-    """List the dead-letter topics: those whose names contain dlq or dlt."""
+    """List the dead-letter topics: those with the word dlq or dlt in their name, in any case, set off by `.`, `_` or `-`."""
     return LetterTopics(sorted(topics_of_letters(viewer.admin)))
 
 

@@ -47,7 +47,10 @@ class RecordLogs:
 
 
 class PageRequest(Source):
-    """A request for a page of records. Without `cursor` and `position`, the page is at the end of the topic, or at its start."""
+    """A request for a page of records.
+
+    Without `cursor` and `position`, the page is at the end of the topic if `is_backward`, and otherwise at its start.
+    """
 
     is_backward: bool = True
     position: GoalText = ""

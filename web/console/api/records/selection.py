@@ -167,7 +167,7 @@ def _offsets(cursor: str) -> dict[int, int]:
 
 
 def starts_of(some: Spans) -> str:
-    """Return a cursor with the start offset of each range."""
+    """Return the start offset of each partition's range as a cursor string of PARTITION:OFFSET pairs, such as "0:15,1:7"."""
     return ",".join(f"{tp.partition}:{span.start}" for tp, span in some.items())
 
 
