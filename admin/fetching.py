@@ -16,7 +16,10 @@ VERSIONS = range(4, 13)  # later ones name a topic by its id
 
 
 def record_at(admin: Admin, place: TopicPartition, offset: int) -> Record | None:
-    """Return the record at a committed offset, or None if that offset has no record. Raises AdminError."""
+    """Return the stored record at an offset below the high watermark, or None if that offset has no record.
+
+    Records of open and aborted transactions are returned too. Raises AdminError.
+    """
 
     def attempt() -> Record | None:
         batch = fetch(admin, place, offset, bytes_max=1)

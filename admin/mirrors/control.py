@@ -24,7 +24,8 @@ class Alteration:
 
     A field that is None changes nothing. An empty pattern selects nothing, and a throttle of 0 is no limit.
 
-    A topic that is mirrored remains so until it is deleted here, also if it is not selected any more.
+    `removed_topics` only leave the mirror's list of names. A topic that is already mirrored remains so, also if it is no longer
+    selected, until it is deleted from the destination cluster.
     """
 
     added_topics: Sequence[str] = ()

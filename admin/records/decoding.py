@@ -164,7 +164,10 @@ class Decoder:
         return self._lenient.decoded(cast(Message, _BareValue(content)), VALUE) or content
 
     def shown(self, content: bytes | None, size_max: int) -> Content | None:
-        """Return at most `size_max` bytes of the content as text."""
+        """Return a value for display, decoded if it has a schema and shortened to `size_max` bytes; None if it is null.
+
+        Binary content is shown in hexadecimal.
+        """
         return self._lenient.shown(cast(Message, _BareValue(content)), VALUE, size_max)
 
 

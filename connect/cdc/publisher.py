@@ -216,7 +216,7 @@ class Publisher:
         self._is_open = False
 
     def forget(self) -> None:
-        """Erase the stored position, so that the next start copies all tables again."""
+        """Commit an empty value in place of the stored position, so that the next start copies all tables again."""
         self._commit(b"")
 
     def close(self) -> None:

@@ -45,7 +45,10 @@ def inside(column: Column, dialect: Dialect) -> dict[str, Column]:
 
 
 def joined(struct: Column, dialect: Dialect) -> list[Column]:
-    """Return the columns of a struct, with each field and its siblings combined into one column."""
+    """Return one view column for each field of a struct, which merges the columns that store the field's different types.
+
+    `price` (long) and its sibling column `price_decimal`, for example, become one decimal column `price`.
+    """
     families = _families(struct, dialect)
     return [_union(name, family, dialect) for name, family in zip(column_names(families), families.values(), strict=True)]
 

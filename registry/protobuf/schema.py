@@ -105,7 +105,9 @@ class ProtobufSchema:
         return "\0".join((written(ordered(file)), *sorted(self._linked.omitted.options), *others))
 
     def former_texts(self) -> list[str]:
-        """Return the canonical and the normalized text as an inexact version would have them.
+        """Return the canonical and the normalized text that a node with the lossy Protobuf parser would have stored.
+
+        They serve to find the versions that such nodes have registered. The module `former` lists the losses.
 
         The list is empty if the schema's features change the encoding: a version without them could not read the data.
         """

@@ -155,7 +155,7 @@ class Tracker:
         )
 
     def _shape_without_history(self, name: str) -> Shape:
-        """Return the table's shape without the history that `shape_of` does not produce."""
+        """Return the table's stored shape without dropped columns and stale partitions, to compare it with the catalog."""
         return replace(self.known.shapes[name], former=[], stale_partitions=[])
 
     def _new_tables(self, position: Position) -> list[str]:
