@@ -161,7 +161,7 @@ class Partition:
 
     @property
     def high_watermark(self) -> Offset:
-        """The offset below which all records are committed: they are on the disks of the whole ISR."""
+        """The offset below which all records are committed: the whole ISR has synced them, or written them if `fsync` is off."""
         return self.replica.high_watermark
 
     @property

@@ -21,7 +21,10 @@ KEY_BYTES_MAX, DIGEST_BYTES = 80, 16
 
 
 def shortened(key: bytes) -> bytes:
-    """Return a long key with its end replaced by a digest, so that a waiting record needs little memory."""
+    """Return the start of a key followed by a digest of the whole key, so that a waiting record needs little memory.
+
+    The caller passes only keys of at least KEY_BYTES_MAX bytes. The result has exactly that length.
+    """
     return key[: KEY_BYTES_MAX - DIGEST_BYTES] + blake2b(key, digest_size=DIGEST_BYTES).digest()
 
 

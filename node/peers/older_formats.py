@@ -30,7 +30,10 @@ class Format(NamedTuple):
 
 
 class Older(NamedTuple):
-    """The older name of a method, and its formats; None where the bytes are the same."""
+    """The name of a peer method at levels 1 and 2, and the converters for its request and its response.
+
+    `request` is None if the request needs no conversion.
+    """
 
     name: str
     request: Format | None

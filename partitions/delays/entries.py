@@ -95,12 +95,12 @@ def is_entry(header: BatchHeader) -> bool:
 
 
 def is_copied(header: BatchHeader) -> bool:
-    """Return whether a mirror has flagged this paired entry as one that counts at its source."""
+    """Return whether a mirror has flagged this PARKED or DELIVERED entry as one that took effect in the source cluster."""
     return header.base_sequence == 0
 
 
 def as_copied(batch: Buffer, header: BatchHeader) -> bytes:
-    """Return a paired entry with the flag by which a mirror shows that it counts at its source."""
+    """Return a copy of a PARKED or DELIVERED entry with base sequence 0, a mirror's flag that it took effect at the source."""
     return with_header(batch, header._replace(base_sequence=0))
 
 

@@ -174,7 +174,11 @@ class Journal:
         return list({file: None for directory in directories for files in both for file in files.get(directory, ())})
 
     def _note(self, file: InPlaceFile, revocations: Sequence[Write], reserved: int) -> bool:
-        """Write an entry with the current start and these revocations twice. Return False if there is no room."""
+        """Write two copies of a journal entry that has the first block still needed, and the given revocations.
+
+        A revocation cancels all earlier writes to one log. Return False, and write nothing, if fewer than `reserved` blocks would
+        stay free.
+        """
         first = self._encode(revocations, self._next)
         return self._write(file, first + self._encode(revocations, self._next + len(first) // BLOCK_BYTES), reserved)
 

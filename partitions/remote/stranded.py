@@ -95,7 +95,10 @@ class Stranded:
                 self._apply(header.base_offset, entry)
 
     def _settle_next(self) -> bool:
-        """Settle one transaction in the objects whose SETTLED entry was lost. Return False if there is none."""
+        """Commit or abort, in the temporary table only, the next remote PARKED entry whose SETTLED entry was lost.
+
+        It counts as committed unless the objects list its transaction as aborted. Return False if there is no such entry.
+        """
         location, producer_id = next(self._table.held(), (self._local_from, -1))
         if location >= self._local_from:
             return False

@@ -100,7 +100,7 @@ class Tier:
 
     @property
     def start_offset(self) -> Offset:
-        """The first offset that can be read, from the local log or from the store."""
+        """The first offset that can be read: the remote log's start, or the local log's if no remote log reaches up to it."""
         recorded = self.recorded
         local = self._log.start_offset
         # After a gap the remote records do not count: retention had deleted later ones before they were uploaded.

@@ -21,7 +21,7 @@ from .member import ClassicMember, Protocols
 
 
 class State(StrEnum):
-    """The phase of a classic group, with Kafka's names."""
+    """The phase of a classic group, with Kafka's names. Kafka's Dead is not among them."""
 
     EMPTY = "Empty"
     PREPARING = "PreparingRebalance"  # waits for the members' JoinGroup
