@@ -30,7 +30,7 @@ shop: $(INSTALLED) ## a shop on PostgreSQL and its services: outbox, change capt
 # What a seed of the simulator does depends on it.
 test test-rest test-all coverage: export PYTHONHASHSEED := 0
 
-test: $(INSTALLED) ## run the tests that need only Python, in under four minutes; ARGS="-k name" chooses
+test: $(INSTALLED) ## run the tests that need only Python, in a few minutes; ARGS="-k name" chooses
 	$(BIN)/python -m pytest -m quick -n 4 $(BY_FILE) $(ARGS)
 
 test-rest: $(INSTALLED) ## run the tests that need node processes, other programs, root or much time
