@@ -76,7 +76,7 @@ class Appender:
         )
 
     def admit_own(self, records: Buffer, *, may_be_large: bool = False) -> Inspected:
-        """Prepare a batch that a node has built for `append`, without checking its records. Raises ClusterError.
+        """Prepare a batch that a node has built for `append`, and check only its header, size and CRC. Raises ClusterError.
 
         With `may_be_large`, `max.message.bytes` does not apply.
         """
@@ -107,8 +107,9 @@ class Appender:
     ) -> Appended:
         """Append an inspected batch, or return the offsets of its first copy if it is a duplicate. Raises ClusterError.
 
-        The first batch of a transaction needs the `guard` from `transaction_to_verify`, once its coordinator has confirmed it.
-        `has_room` is False if the disk is full. `ProducerStates.check` explains `is_pipelined`.
+        The batch is not synced or committed yet. The first batch of a transaction needs the `guard` from `transaction_to_verify`,
+        once its coordinator has confirmed it. `has_room` is False if the disk is full. `is_pipelined` means that the producer's
+        previous batch is not acknowledged yet.
         """
         self._check_accepts_writes(acks, leader_epoch)
         status = self._status
@@ -133,7 +134,11 @@ class Appender:
         return self._write(batch, now, wall_ms) if batch.split is None else self._park(batch, now, wall_ms)
 
     def _write(self, batch: Inspected, now: float, wall_ms: int, *, is_paired: bool = False) -> Appended:
-        """Write a checked batch to the log: remove duplicate events, and set its offset, leader epoch and append time."""
+        """Write a checked batch to the log: remove duplicate events, and set its offset, leader epoch and append time.
+
+        If all records are duplicates, an empty batch is written for an idempotent producer, or if the batch must follow an entry
+        of delayed records (`is_paired`). In other cases nothing is written then, and the result has the offsets of the originals.
+        """
         log = self._log
         config = self._log.config
         records = batch.records
@@ -166,7 +171,7 @@ class Appender:
         return Appended(base_offset, last_offset, append_time_ms, log.start_offset, False, buffers, size, original_offset)
 
     def _park(self, batch: Inspected, now: float, wall_ms: int) -> Appended:
-        """Append a batch's delayed records as a PARKED entry, and then its other records."""
+        """Append a control batch (PARKED) with a batch's delayed records and cancellations, and then the rest of that batch."""
         header = batch.header
         split = batch.split
         assert split is not None
@@ -176,9 +181,9 @@ class Appender:
         return self._write_entry(entry, rest, now, wall_ms, is_compressed=bool(header.compression))
 
     def append_entry(self, entry: Entry, delivered: list[Item] | None, *, now: float, wall_ms: int) -> Appended:
-        """Append a log entry about delayed records, followed by a batch of the records that it delivers. Raises ClusterError.
+        """Append a control batch about delayed records, and then a batch of the `delivered` records, if there are any.
 
-        The topic's rules were checked when the records were parked. They are not checked again, even if they have changed since.
+        The topic's rules were checked when the records were produced, and are not checked again. Raises ClusterError.
         """
         self._check_accepts_writes(-1)
         config = self._log.config
@@ -193,7 +198,7 @@ class Appender:
         return self._write_entry(entry, batch, now, wall_ms, is_compressed=is_large)
 
     def _write_entry(self, entry: Entry, paired: Inspected | None, now: float, wall_ms: int, *, is_compressed: bool) -> Appended:
-        """Write an entry of delayed records, directly followed by its paired batch if there is one."""
+        """Write `entry` as a control batch, directly followed by the batch of ordinary records `paired`, if that is given."""
         log = self._log
         batch = build_entry(entry, wall_ms, Compression.ZSTD if is_compressed else Compression.NONE)
         header = read_header(batch).placed(log.end_offset, self._replica.leader_epoch)
@@ -223,7 +228,8 @@ class Appender:
         """Append the commit or abort marker that ends a producer's transaction. Raises ClusterError.
 
         Return None if the marker was appended before, or if the partition is mirrored. The marker is written even if no
-        transaction is open, because it fences producers of older epochs.
+        transaction is open, because it fences producers of older epochs. `decision` is the coordinator's rising number for this
+        commit or abort, or -1. `is_strict` means that the marker raises the producer's epoch (KIP-890).
         """
         if self.mirror is not None:  # the producer's batches were refused, and its id may be one of the source's
             self._status.check_leads(leader_epoch)
@@ -269,10 +275,10 @@ class Appender:
         return Appended(base_offset, offset - 1, -1, log.start_offset, False, [data], position)
 
     def delete_records(self, before_offset: int) -> int:
-        """Delete the records below `before_offset` (-1: the high watermark), and return that offset.
+        """Delete the records below `before_offset` (-1: the high watermark) by raising the log start, and return that offset.
 
-        Raises OFFSET_OUT_OF_RANGE above the high watermark. The deletion is permanent when the low watermark has reached the
-        offset.
+        Raises ClusterError: OFFSET_OUT_OF_RANGE above the high watermark, and REQUEST_TIMED_OUT while delayed records may wait
+        below the offset. The deletion is permanent when all in-sync replicas have the new start on their disks.
         """
         status = self._status
         status.check_leads(-1)
@@ -292,10 +298,10 @@ class Appender:
     # --- transactions that are about to begin here
 
     def transaction_to_verify(self, header: BatchHeader) -> Guard | None:
-        """Return a guard if the coordinator must verify this batch's transaction before the batch is appended (KIP-890).
+        """Record that the caller must verify this batch's transaction with its coordinator, and return a token for `append`.
 
-        Return None if no verification is needed: the transaction is already open here, the batch will be refused anyway, or it is
-        a duplicate.
+        Return None if this node does not lead, the batch has no producer id or is a duplicate, or the transaction is already open
+        here. Raises ClusterError if the producer's state refuses the batch, as for an outdated epoch.
         """
         # The sequence is checked only at the append, because earlier batches may be waiting for the same verification.
         if self._status.role is not Role.LEADER or header.producer_id < 0 or self._is_in_transaction(header):
@@ -309,7 +315,7 @@ class Appender:
         return self.verifications.begin(header.producer_id, header.producer_epoch, header.base_sequence)
 
     def guard_for(self, producer_id: int, producer_epoch: ProducerEpoch) -> Guard | None:
-        """Return a guard for verifying a producer's transaction, or None if that transaction is already open here.
+        """Record that the caller must verify a producer's transaction, and return a token; None if it is already open here.
 
         This is `transaction_to_verify` for records that a coordinator writes for a producer, which have no sequence.
         """
@@ -318,7 +324,11 @@ class Appender:
         return self.verifications.begin(producer_id, producer_epoch, NO_SEQUENCE)
 
     def check_writer(self, producer_id: int, producer_epoch: ProducerEpoch, guard: Guard | None) -> None:
-        """Raise ClusterError if a transactional append for this producer would be refused, for its epoch or its guard."""
+        """Raise ClusterError if this producer may not append in a transaction now.
+
+        Its epoch must not be outdated. Unless its transaction is already open here, `guard` must be the token of a verification
+        that is still valid.
+        """
         producers = self._log.producers
         producers.check_epoch(producer_id, producer_epoch)
         if not producers.is_in_transaction(producer_id, producer_epoch):
@@ -366,7 +376,10 @@ class Appender:
         return self._log.producers.is_in_transaction(header.producer_id, header.producer_epoch)
 
     def _duplicate_result(self, batch: Inspected, original: ProducerBatch, wall_ms: int) -> Appended:
-        """Return the result for a resent batch: the offsets at which its records were first stored."""
+        """Return the result for a resent batch: the offsets at which its records were first stored.
+
+        If deduplication had dropped all its records, the result has the offsets of the earlier records with their event ids.
+        """
         log = self._log
         first = original.first_offset
         last = original.last_offset

@@ -35,7 +35,7 @@ class _Side:
         self.held: HeaderAndBatch | None = None  # a paired entry of delayed records that waits for the next batch
 
     def take(self, records: Buffer, aborted: Aborted) -> None:
-        """Queue the committed batches of one read, and advance the read offset."""
+        """Queue the batches of one read, without markers, empty batches and aborted ones, and advance the read offset."""
         new_batches = [batch for batch in whole_batches(records) if batch[0].next_offset > self.offset]
         batches, self.held = with_counted_entries(self.held, new_batches)
         self.batches += _committed(batches, aborted)
@@ -56,7 +56,8 @@ class Comparison:
     def __init__(self, start: Offset, end: Offset, *, is_compacted: bool, has_entries: bool = True, first_key: int = 0) -> None:
         """Prepare a comparison. In a compacted topic, unmatched keys are tracked only if their hash is at least `first_key`.
 
-        Without `has_entries`, entries of delayed records are ignored: below level 4, a copy gets fillers for old ones.
+        A key is unmatched if only one log has its last record. Without `has_entries`, the control batches of delayed records are
+        ignored, because a copy made below format level 4 has empty batches in their place.
         """
         self._has_entries = has_entries
         self._sides = self._ours, self._theirs = _Side("this cluster", start), _Side("the source", start)
@@ -104,7 +105,10 @@ class Comparison:
         self._advance()
 
     def differences(self) -> dict[Offset, str]:
-        """Return a description of each of the first differences, by offset. Call it when the comparison is finished."""
+        """Return a description of each of the first differences, by offset; empty if the logs match.
+
+        Call it when the comparison is finished.
+        """
         differences = dict(self._differences)
         for side in () if differences else self._sides:
             unmatched_offsets = islice((offset for offset in side.unmatched.values() if offset >= self._start), DIFFERENCES_MAX)
@@ -116,7 +120,10 @@ class Comparison:
         return differences
 
     def _advance(self) -> None:
-        """Compare the batches that both logs have been read past, and narrow `keys` if too many are unmatched."""
+        """Compare the queued batches below the offset that both reads have reached.
+
+        If too many keys have their last record in only one log, halve the range of key hashes (`keys`) that is tracked.
+        """
         if self.offset <= self._start:  # the other log is not read yet, and its first batch can begin before the start
             return
         end = min([self.offset, *(side.held[0].base_offset for side in self._sides if side.held is not None)])
@@ -141,14 +148,21 @@ class Comparison:
                 self._note_record(side, record, counterparts.get(offset))
 
     def _note_entry(self, side: _Side, entry: HeaderAndBatch, *, is_matched: bool) -> None:
-        """Remember an entry of delayed records that the other log lacks, until a FLOOR entry shows that it is obsolete."""
+        """Remember the offset of an entry of delayed records that only this side has, to report it as a difference at the end.
+
+        A FLOOR entry declares the entries below an offset obsolete. It is not remembered, and clears a remembered offset below
+        that.
+        """
         if (floor := floor_in(entry[1])) is not None:
             side.unmatched_entry = side.unmatched_entry if side.unmatched_entry >= floor else -1
         elif not is_matched:
             side.unmatched_entry = entry[0].base_offset
 
     def _note_record(self, side: _Side, record: Record, counterpart: Record | None) -> None:
-        """Compare a record with the other log's record at its offset, and record a difference or an unmatched key."""
+        """Compare a record with the other log's record at its offset (`counterpart`), and remember any difference.
+
+        In a compacted topic, a missing counterpart counts only if the record is no tombstone, and no later record has its key.
+        """
         if counterpart is not None and counterpart != record:
             self._differences[record.offset] = f"the source has another record at offset {record.offset}"
         elif counterpart is None and not self._is_compacted:
@@ -166,7 +180,7 @@ class Comparison:
 
 
 def _committed(batches: Iterable[HeaderAndBatch], aborted: Aborted) -> Iterator[HeaderAndBatch]:
-    """Yield the batches with committed records, and the entries of delayed records."""
+    """Yield the data batches that have records and are not aborted, and the control batches of delayed records."""
     upcoming = deque(sorted(aborted, key=lambda transaction: transaction[1]))
     aborting = set[int]()
     for header, batch in batches:

@@ -10,7 +10,8 @@ AT_ONCE = float("-inf")
 def next_expiry_ms(partition: Partition) -> float:
     """Return the wall time at which the partition next needs a roll or retention, or at which a producer or event id expires.
 
-    The result may be too early, but never too late: it treats all records as committed and uploaded.
+    The result may be too early, but never too late: it treats all records as committed and uploaded. It is minus infinity for a
+    damaged log, and may be so if there is work already.
     """
     log = partition.log
     config = partition.config

@@ -58,7 +58,10 @@ class Flushes:
 
     @property
     def is_due(self) -> bool:
-        """Whether the partition has changes to sync, and no flush is running."""
+        """Whether a flush should begin: there are changes to sync, none is running, and the partition is not damaged or closing.
+
+        If `fsync` is off, appended records alone need a flush only when a snapshot of the producers is due.
+        """
         log = self._log
         durable = self._log.durable
         if durable.flushing_to is not None or self._status.is_retired or self._status.damage is not None:
@@ -98,7 +101,10 @@ class Flushes:
             self._replica.on_flushed(log.durable.end_offset)
 
     def save_derived(self) -> None:
-        """Save the derived data now, if that is cheaper than reading the end of the log at the next start."""
+        """Save the index, producers and event ids now, if that is cheaper than reading the end of the log at the next start.
+
+        Nothing is saved for a closed or damaged partition.
+        """
         if not self._status.is_closed and self._status.damage is None and self._log.derived.is_worth_saving:
             self._log.save_derived()
 
@@ -116,7 +122,8 @@ class Flushes:
 def write_to_journal(flushes: Sequence[Flush], journal: Journal) -> None:
     """Write the new bytes of the small flushes to the journal, and make them sync the journal instead of their segments.
 
-    Nothing changes if at least half of the flushes cannot use the journal, or if it would not save time.
+    Nothing changes if at least half of the flushes cannot use the journal, if it would not save time, or if the journal is full
+    or not in use.
     """
     tails = [flush.tail for flush in flushes if flush.tail is not None]
     if len(tails) <= FEW_TAILS and sum([len(tail.write.data) for tail in tails]) > FEW_TAILS_BYTES_MAX:
@@ -128,7 +135,10 @@ def write_to_journal(flushes: Sequence[Flush], journal: Journal) -> None:
 
 
 def sync_together(flushes: Sequence[Flush]) -> None:
-    """Sync the files, directories and store of several flushes of one node together. Blocks. Raises StorageError."""
+    """Sync the files, directories and store of several flushes of one node together. Blocks. Raises StorageError.
+
+    Afterwards, it releases the bytes that the flushes have marked as unneeded from the page cache.
+    """
     files = list({file: None for flush in flushes for file in flush.files})
     directories = dict.fromkeys(directory for flush in flushes for directory in flush.directories)
     if flushes:

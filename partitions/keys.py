@@ -270,7 +270,7 @@ def put_swap(batch: WriteBatch, keys: Keys, base_offset: Offset, end_offset: Off
 
 
 class Swap(NamedTuple):
-    """The offset range of the segments that a compacted segment replaces, stored until the swap is finished."""
+    """The offset range of the segments that a compacted segment replaces, stored until their files are renamed and deleted."""
 
     base_offset: Offset
     end_offset: Offset

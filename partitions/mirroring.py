@@ -81,7 +81,7 @@ class Copy:
 
     @property
     def is_compared(self) -> bool:
-        """Whether the source has been found to continue this log, since the last `require_comparison`."""
+        """Whether a response of the source has been found to continue this log, since the last `require_comparison`, if any."""
         return self._is_compared
 
     def require_comparison(self) -> None:
@@ -110,10 +110,10 @@ class Copy:
             raise SourceBehind(f"the source's log ends before offset {refused}: it was truncated, or created again")
 
     def take(self, records: Buffer, *, start: Offset, end: Offset, now: float, wall_ms: int) -> Appended | None:
-        """Append the batches that the source returned for `fetch_offset`, with fillers for gaps. Return None if none are new.
+        """Append the batches that the source returned for `fetch_offset`, with empty batches for gaps.
 
-        `start` and `end` are the source's log start offset and high watermark. Raises Stopped, BatchError or ClusterError, and
-        then appends nothing.
+        Return None if nothing is new. `start` and `end` are the source's log start offset and high watermark. The local log start
+        follows `start`. Raises Stopped, BatchError or ClusterError, and then appends nothing.
         """
         try:
             batches = list(whole_batches(records))
@@ -145,7 +145,7 @@ class Copy:
         return appended
 
     def follow_start(self, start: Offset) -> None:
-        """Raise the log start offset to the source's `start`, as far as the records below it are committed here.
+        """Raise the local log start offset to the source's `start`, but not beyond the local high watermark.
 
         The source may have moved waiting delayed records to its end first. Their old entries therefore stay until the copy has
         caught up.
@@ -181,9 +181,10 @@ class Copy:
         ]
 
     def _skipping(self, end: Offset, wall_ms: int) -> list[HeaderAndBatch]:
-        """Return the batches that replace the offsets up to `end`, which the source has deleted: abort markers, then fillers.
+        """Return abort markers and then empty batches to replace the offsets up to `end`, which the source has deleted.
 
-        The markers of the open transactions may have been among the deleted offsets.
+        The open transactions are aborted, because their markers may have been among the deleted offsets. Raises Stopped if the
+        markers need more offsets than were deleted.
         """
         start = self._partition.log_end_offset
         aborts = self._placed(self._aborts(wall_ms))
@@ -197,7 +198,10 @@ class Copy:
 
     @cached_property
     def _last(self) -> BatchHeader | None:
-        """The header of the last copied batch that can be compared with the source, if there is one."""
+        """The header of the log's last batch that has the same bytes at the source, or None. Raises DamagedBatch.
+
+        Empty batches that fill gaps, and entries of delayed records, are skipped.
+        """
         log = self._partition.log
         offset = self._partition.log_end_offset
         while offset > log.local_start_offset:
@@ -231,7 +235,10 @@ class Copy:
         raise Diverged(f"the source has other records at offset {ours.base_offset}: it was truncated, or created again")
 
     def _new_batches(self, batches: list[HeaderAndBatch], wall_ms: int) -> Iterator[HeaderAndBatch]:
-        """Yield the fetched batches beyond the end of the log, with fillers for the offsets that the source lacks."""
+        """Yield the fetched batches beyond the end of the log, with empty batches for the offsets that the source lacks.
+
+        Raises Stopped if they cannot continue the log.
+        """
         offset = self._partition.log_end_offset
         if batches and self.is_beginning and offset < min(self.source_start, first := batches[0][0].base_offset):
             yield from self._skipping(first, wall_ms)
@@ -251,9 +258,10 @@ class Copy:
             offset = header.next_offset
 
     def _check_absence(self, wall_ms: int) -> None:
-        """Stop the copy or mark it as suspect, if it meets a compacted range after lagging for longer than `delete.retention.ms`.
+        """Raise Diverged, or set `is_suspect`, if the copy has lagged behind its source for longer than `delete.retention.ms`.
 
-        The source's compaction may then have removed the tombstone of a copied record, or the marker of a copied transaction.
+        It is called for a range that the source has compacted, which may have lost the tombstone of a copied record, or the
+        marker of a copied transaction. A lag of up to a minute only sets `is_suspect`. Nothing happens if nothing was copied yet.
         """
         lag_ms = wall_ms - self.caught_up_ms
         if self._is_blank or lag_ms <= self._partition.config.delete_retention_ms:
@@ -263,7 +271,7 @@ class Copy:
         self.is_suspect = True
 
     def _note_end(self, end: Offset, wall_ms: int) -> None:
-        """Record the source's end offset, and advance `caught_up_ms` if the copy has reached an end that was recorded before."""
+        """Store the source's end offset, and update `caught_up_ms`, the last time whose records at the source are all copied."""
         copied_to = self._partition.log_end_offset
         self.source_end = end
         if copied_to >= self._goal[0]:
@@ -274,10 +282,11 @@ class Copy:
 def with_counted_entries(
     held: HeaderAndBatch | None, batches: Iterable[HeaderAndBatch]
 ) -> tuple[list[HeaderAndBatch], HeaderAndBatch | None]:
-    """Convert the paired entries of delayed records for a copy: mark each as copied if it counts, or else make it a filler.
+    """Prepare the PARKED and DELIVERED entries of delayed records among a source's batches for a mirror's copy.
 
-    The batch after an entry decides whether it counts (`delays/entries.py`). An entry at the end is therefore returned
-    separately, to be passed as `held` with the next batches. Other batches are unchanged. Raises BatchError.
+    An entry that took effect at the source gets a flag (`as_copied`). One that a failover separated from its batch of records
+    becomes an empty batch. The next batch shows which, so an entry at the end is returned as the second value, to be passed as
+    `held` in the next call. Other batches are unchanged. Raises BatchError.
     """
     converted: list[HeaderAndBatch] = []
     for header, batch in batches:
@@ -295,7 +304,7 @@ def _copy_of_entry(header: BatchHeader, entry: Buffer, following: BatchHeader) -
 
 
 def _without_entries(batches: list[HeaderAndBatch]) -> list[HeaderAndBatch]:
-    """Replace each entry of delayed records with a filler."""
+    """Replace each control batch about delayed records with an empty batch for its offset."""
     return [next(_fillers(batch[0].base_offset, batch[0].next_offset)) if is_entry(batch[0]) else batch for batch in batches]
 
 
@@ -333,14 +342,15 @@ def _is_filler(header: BatchHeader) -> bool:
 
 
 def _may_replace_marker(header: BatchHeader) -> bool:
-    """Return whether this empty batch may be what remains of a marker: a filler, or a marker that Kafka's compaction emptied."""
+    """Return whether a batch may stand where a transaction marker was: it is empty, and has no producer or is a control batch."""
     return header.record_count == 0 and (header.producer_id < 0 or header.is_control)
 
 
 def _is_comparable(header: BatchHeader) -> bool:
-    """Return whether a batch has the same bytes in the source and the copy: it is no filler, and no entry of delayed records.
+    """Return whether a batch has the same bytes in the source and in the copy.
 
-    The copy of an entry is marked, and an older source returns an empty batch for it.
+    That is not so for an empty batch without a producer, which may only fill a gap, nor for an entry of delayed records: the copy
+    of an entry is flagged, and an older source returns an empty batch for it.
     """
     return not (_is_filler(header) or is_entry(header))
 
@@ -351,5 +361,5 @@ def _identity(header: BatchHeader) -> tuple[int, ...]:
 
 
 def _is_rewritten(header: BatchHeader) -> bool:
-    """Return whether compaction has removed records from the batch, or set its delete horizon."""
+    """Return whether records were removed from the batch, as compaction does, or it has a delete horizon."""
     return header.record_count <= header.last_offset_delta or bool(header.attributes & DELETE_HORIZON)

@@ -37,7 +37,10 @@ class PageCache:
         self._released_bytes = 0  # of that segment
 
     def take_unneeded(self) -> Unneeded | None:
-        """Return the part of the active segment to release from the page cache after the flush that begins now, or None."""
+        """Return the part of the active segment to release from the page cache after the flush that begins now, or None.
+
+        The part counts as released from now on. It is None if the log is likely to be read, or if too few bytes are new.
+        """
         segment = self._log.active
         if segment is not self._segment:
             self._segment = segment

@@ -170,12 +170,12 @@ class Partition:
 
     @property
     def kept_from(self) -> Offset:
-        """The first offset that must stay on the local disk, because it is not committed or may have a waiting delayed record."""
+        """The first offset that deletion must keep: the high watermark, or an earlier offset where a delayed record may wait."""
         return self.tier.kept_from(self.replica.high_watermark)
 
     @property
     def replicated_from(self) -> Offset:
-        """The first offset from which every in-sync replica has the records locally.
+        """The offset from which every in-sync replica has the records locally: the local start, or the remote end if higher.
 
         A new replica may have skipped the earlier ones, which are in the object store.
         """
@@ -235,12 +235,12 @@ class Partition:
 
     @property
     def has_delayed_records(self) -> bool:
-        """Whether the log has any entries of delayed records, even if all of them were delivered."""
+        """Whether the local log has any control batches about delayed records, even if no record waits any more."""
         return self.log.derived.entries.newest >= 0
 
     @property
     def is_compacted(self) -> bool:
-        """Whether only the last value of each key is kept."""
+        """Whether the topic's `cleanup.policy` includes compaction, which eventually keeps only the last record of each key."""
         return self.config.is_compacted
 
     @property
@@ -281,7 +281,11 @@ class Partition:
     # --- metadata
 
     def apply_state(self, state: PartitionState, now: float) -> None:
-        """Apply the leader, replicas and ISR from the metadata, unless they are outdated. The high watermark may advance."""
+        """Apply the leader, replicas and ISR from the metadata, unless they are outdated. The high watermark may advance.
+
+        A new leader first truncates an invalid end that a crash has left, and empties its log if that does not continue the
+        records in the object store.
+        """
         assert state.topic_id == self.topic_id, (state.topic_id, self.topic_id)
         status = self.status
         role = self.status.role_in(state)
@@ -299,7 +303,7 @@ class Partition:
     def apply_remote(self, remote: RemoteLog | None) -> None:
         """Apply the metadata about the partition's records in the object store. Call it before `apply_state`.
 
-        A leader also raises its log start offset to that of the remote log.
+        An undamaged leader also raises its log start offset to that of the remote log, but not beyond the high watermark.
         """
         self.tier.record(remote)
         if remote is not None and self.role is Role.LEADER and self.damage is None:
@@ -322,9 +326,10 @@ class Partition:
         return self.config.is_deleting and self.mirror is None
 
     def apply_retention(self, wall_ms: int) -> int:
-        """Delete the committed segments that exceed the limits of age or size, and return their number.
+        """Delete the committed local segments that exceed the limits of age or size, and return the number of deleted segments.
 
-        It also expires idle producers and old event ids.
+        It also deletes the segments below the log start, may roll the active one, and expires idle producers and old event ids.
+        In a tiered topic, the local limits apply only to uploaded segments. A closed or damaged partition is left unchanged.
         """
         if self.status.is_closed or self.damage is not None:
             return 0
@@ -342,14 +347,20 @@ class Partition:
         return self.log.raise_start(max(retained, self.log.start_offset))
 
     def roll_if_old(self, wall_ms: int) -> None:
-        """Begin a new segment if the active one is older than `segment.ms`, so that retention can reach it."""
+        """Begin a new segment if the active one is older than `segment.ms`, so that retention can reach it.
+
+        An empty segment is not rolled, nor is that of a closed or damaged partition.
+        """
         if not self.status.is_closed and self.damage is None:
             self.log.roll_if_old(wall_ms)
 
     # --- closing
 
     def close(self) -> None:
-        """Sync, checkpoint and close the log, so that the next open needs no scan. No flush may be running."""
+        """Sync, checkpoint and close the log, so that the next open needs no scan. No flush may be running.
+
+        A damaged log is only closed.
+        """
         if self.status.is_closed:
             return
         self.status.close()
@@ -361,7 +372,7 @@ class Partition:
     # --- inside
 
     def _continue_remote_log(self) -> None:
-        """Reset a new leader's log to the end of the remote log, if it does not continue that log.
+        """Delete a new leader's local log and restart it at the remote log's end, if it is too short or has another epoch there.
 
         This happens after an unclean election or a restore.
         """
@@ -399,9 +410,10 @@ class Partition:
 
 
 def delete_together(partitions: Sequence[Partition], existing_topics: Container[UUID] = ()) -> None:
-    """Remove all files and keys of some partitions of one node, with one sync. No flush of them may be running.
+    """Close some partitions of one node and remove all their files and keys, with one sync. No flush of them may be running.
 
-    A partition of an existing topic may be moved back to this node. Its deletion needs further syncs, to leave no part behind.
+    A partition whose topic id is in `existing_topics` may be moved back to this node. It is deleted with further syncs, so that a
+    crash leaves no part of it behind.
     """
     partitions[0].log.journal.revoke(partition.log.directory for partition in partitions if partition.topic_id in existing_topics)
     batch = WriteBatch()

@@ -104,7 +104,8 @@ class Reader:
     def read_stored(self, offset: Offset, *, end: Offset, max_bytes: int, prefetched: Prefetched) -> ReadResult:
         """Read the local batches from `offset` up to `end` exactly as they are stored, committed or not.
 
-        The caller checks the role and the log start offset.
+        The caller checks the role and the log start offset. An invalid first batch marks the replica as damaged, and raises
+        ClusterError.
         """
         try:
             return self._result_of(self._log.read(offset, limit=end, max_bytes=max_bytes, prefetched=prefetched), ())
@@ -120,10 +121,10 @@ class Reader:
         return tuple(self._log.aborted.between(start, end))
 
     def offset_for_leader_epoch(self, epoch: LeaderEpoch, current_leader_epoch: LeaderEpoch = -1) -> EpochEnd:
-        """Return the greatest known leader epoch that is not above `epoch`, with its end offset; (-1, -1) if `epoch` has not
-        begun.
+        """Return the greatest known leader epoch that is not above `epoch`, with its end offset. Raises ClusterError.
 
-        The epochs in the object store count, too. Followers compare only local logs (`Log.divergence`). Raises ClusterError.
+        The result is (-1, -1) if `epoch` is negative or has not begun. The epochs in the object store count, too. Only an
+        undamaged leader answers.
         """
         status = self._status
         log = self._log
@@ -136,18 +137,25 @@ class Reader:
         return epoch_end(self._tier, log, epoch)
 
     def search_time(self, timestamp_ms: int, *, isolation_committed: bool = False) -> Steps[TimedOffset | None]:
-        """Return the steps of a search for the first committed record whose timestamp is at least `timestamp_ms`."""
+        """Return a generator that finds the first committed record whose timestamp is at least `timestamp_ms`, or None.
+
+        It yields blocking calls and cache misses. The caller runs or awaits each, and sends the result back.
+        """
         return self._search(lambda search: search.first_at(timestamp_ms), isolation_committed)
 
     def search_max_time(self, *, isolation_committed: bool = False) -> Steps[TimedOffset]:
-        """Return the steps of a search for the committed record with the greatest timestamp.
+        """Return a generator that finds the committed record with the greatest timestamp, or (-1, -1) if there is none.
 
-        It finds (-1, -1) if there is none.
+        It yields blocking calls and cache misses. The caller runs or awaits each, and sends the result back.
         """
         return self._search(lambda search: search.greatest(), isolation_committed)
 
     def epoch_at(self, offset: Offset) -> LeaderEpoch:
-        """Return the leader epoch of the record at `offset`, or the current epoch if the log has no epoch for that offset."""
+        """Return the leader epoch of the record at `offset`, or the current epoch if the log has no epoch for that offset.
+
+        Below the local log, the epoch comes from the manifest of the remote log. It is -1 if that is not loaded or lacks the
+        offset.
+        """
         epoch = self._log.epochs.epoch_at(offset)
         manifest = self._tier.manifest
         if epoch < 0 and offset < self._log.start_offset:  # -1 until the manifest is loaded: clients then validate nothing
@@ -183,10 +191,10 @@ class Reader:
         return self._log.last_stable_offset(high_watermark) if isolation_committed else high_watermark
 
     def _check_serves_as_follower(self, offset: Offset, leader_epoch: LeaderEpoch) -> None:
-        """Raise ClusterError unless this follower's log is known to equal the leader's below the high watermark.
+        """Raise ClusterError unless this follower may serve a consumer at `offset`.
 
-        Until the leader has matched this log, it may contain records that an unclean election dropped. A replica outside the
-        ISR may stay far behind. In both cases the consumer is sent back to the leader.
+        It must be undamaged and in the ISR, and the leader must have found its log to be a prefix of its own: until then, it may
+        have records that an unclean election dropped. The offset must not be beyond its log, or only in the object store.
         """
         status = self._status
         if leader_epoch >= 0:

@@ -92,7 +92,7 @@ class Appended(Value, frozen=True):
 
 
 class Diverging(Value, frozen=True):
-    """The leader's response to a replica whose log diverges: its records of `epoch`, and of older epochs, end at `end_offset`."""
+    """The leader's response to a replica whose log diverges: the leader's epochs up to `epoch` end at `end_offset`."""
 
     epoch: int
     end_offset: Offset

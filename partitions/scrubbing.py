@@ -81,9 +81,10 @@ class Scrubbing:
         self.damaged = 0  # the number of invalid segments found in this pass, or in the last one
 
     def begin(self, wall_ms: int, *, interval_ms: int) -> SegmentCheck | None:
-        """Return a check of the next segment, and start a pass if one is due. Raises StorageError.
+        """Return a check of the next segment, and start a pass over the log if one is due. Raises StorageError.
 
-        Return None if no pass is due, the pass is complete, or the segment is being swapped.
+        Return None if no pass is due, the pass is complete, the replica is damaged or closing, or a compaction is about to rename
+        the segment's file.
         """
         status = self._status
         if status.is_retired or status.damage is not None or not self._is_due(wall_ms, interval_ms):
@@ -101,12 +102,12 @@ class Scrubbing:
         return None if segment.is_pinned else SegmentCheck(self._log, segment)  # a compaction is about to rename a pinned one
 
     def end(self, check: SegmentCheck) -> None:
-        """Record that the checked segment is valid, so that the pass continues after it."""
+        """Record that the checked segment is valid, so that the pass continues after it. An outdated check is ignored."""
         if self.is_current(check):
             self._save(self._state._replace(checked_to=check.end_offset))
 
     def is_current(self, check: SegmentCheck) -> bool:
-        """Return whether a check's result still applies: its segment is still in the log, and the log was not truncated."""
+        """Return whether a check's result still applies: the log is in use, still has its segment, and was not truncated."""
         log = self._log
         return not self._status.is_retired and log.truncations == check.truncations and check.checked in log.segments
 

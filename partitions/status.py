@@ -83,7 +83,10 @@ class Status:
         self.is_matched = False
 
     def note_damage(self, found: Damage | DamagedBatch) -> ClusterError:
-        """Record damage of the log, unless some is known at a lower offset. Return the error for the request that found it."""
+        """Mark the replica as damaged at the offset of `found`, and return the error for the caller to raise.
+
+        Damage that is already known at the same or a lower offset is kept instead.
+        """
         if self.damage is None or found.offset < self.damage.offset:
             self.damage = found if isinstance(found, Damage) else Damage(found.offset, found.reason)
         return ClusterError(ErrorCode.kafka_storage_error, f"{self.tp}: {found.reason}")
@@ -132,7 +135,7 @@ class Status:
             raise ClusterError(code, f"{self.tp}: leader epoch {leader_epoch}, it is {current} here")
 
     def check_undamaged(self) -> None:
-        """Raise KAFKA_STORAGE_ERROR if the log is damaged or has a torn tail."""
+        """Raise KAFKA_STORAGE_ERROR if the log is damaged, or has an invalid end that a crash may have left."""
         if self.damage is not None:
             raise ClusterError(
                 ErrorCode.kafka_storage_error, f"{self.tp}: damaged at offset {self.damage.offset}: {self.damage.reason}"

@@ -54,7 +54,10 @@ def header_of(tp: TopicPartition, records: Buffer, config: TopicConfig) -> Batch
 
 
 def admit(tp: TopicPartition, records: Buffer, header: BatchHeader, config: TopicConfig, *, by_coordinator: bool = False) -> None:
-    """Check that a producer or coordinator sent exactly one valid batch. Raises ClusterError."""
+    """Check that `records` is exactly one batch with a valid size, CRC and header. Raises ClusterError.
+
+    The records inside are not read. With `by_coordinator`, the base offset, producer epoch and sequence are not checked.
+    """
     size = header.size
     received = len(records)
     _check_size(tp, received, config)

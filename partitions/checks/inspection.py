@@ -75,8 +75,9 @@ def inspect(
 ) -> Inspected | None:
     """Check the records of a batch that `admit` has accepted, and prepare it for its topic. Safe to call from any thread.
 
-    Return None if more than `at_once_bytes_max` bytes seem to need decompression. The caller then repeats the call without that
-    limit.
+    An invalid batch raises nothing: the error is in the result's `refusal`. Return None if more than `at_once_bytes_max` bytes
+    seem to need decompression, or if that limit is set and a batch with delay headers has very many records. The caller then
+    repeats the call without the limit.
     """
     try:
         corrected = _corrected(tp, batch, header, config, wall_ms, decompressed_bytes_max, at_once_bytes_max)
@@ -93,9 +94,10 @@ def inspect(
 
 
 def _with_split(tp: TopicPartition, whole: Inspected, wall_ms: int, bytes_max: int, at_once_bytes_max: int) -> Inspected | None:
-    """Separate a batch's delayed records and cancellations from the rest, and prepare the rest as `prepared` does.
+    """Separate a batch's delayed records and cancellations, and convert the rest to the topic's compression.
 
-    The result keeps the whole batch too, for the checks that follow.
+    The result has the whole batch, and the two parts in `split` if there was anything to separate. An error is in its `refusal`.
+    Return None if the work is too much for the event loop, for which the caller has set `at_once_bytes_max`.
     """
     header = whole.header
     config = whole.config
@@ -126,7 +128,8 @@ def _with_split(tp: TopicPartition, whole: Inspected, wall_ms: int, bytes_max: i
 def prepared(tp: TopicPartition, batch: Inspected, *, decompressed_bytes_max: int, at_once_bytes_max: int) -> Inspected | None:
     """Convert a batch to its topic's compression, and read its event ids if the topic deduplicates.
 
-    Return None if more than `at_once_bytes_max` bytes seem to need decompression.
+    An error is not raised, but returned in the result's `refusal`. Return None if more than `at_once_bytes_max` bytes seem to
+    need decompression.
     """
     records = batch.records
     header = batch.header
@@ -202,7 +205,7 @@ def _corrected(
 
 
 def _has_plausible_timestamp(header: BatchHeader, contents: Contents) -> bool:
-    """Return whether the header's max timestamp is plausible, given the records that were read."""
+    """Return whether the header's max timestamp is that of the newest record that was read, or at most a minute later."""
     return 0 <= header.max_timestamp - header.base_timestamp - contents.newest <= BELIEVED_MS
 
 
@@ -217,7 +220,7 @@ def _numbered(
 ) -> tuple[Buffer, BatchHeader]:
     """Rebuild a batch, uncompressed, with the offset deltas 0, 1, 2 and so on.
 
-    As in Kafka, a compressed batch that would keep its compression is refused instead.
+    As in Kafka, raise INVALID_RECORD instead if the batch is compressed, and the topic would keep that compression.
     """
     if header.compression and wanted_compression(config) in (None, header.compression):
         raise ClusterError(ErrorCode.invalid_record, f"{tp}: the offset deltas in a compressed batch are not 0, 1, 2 and so on")

@@ -62,7 +62,7 @@ class Verifications:
         return verifying.guard
 
     def check(self, producer_id: int, epoch: int, sequence: int, guard: Guard | None) -> None:
-        """Raise ClusterError unless the first batch of a transaction has a valid guard, and is the lowest waiting sequence.
+        """Raise ClusterError unless `guard` belongs to the producer's pending verification, and no lower sequence waits for it.
 
         INVALID_TXN_STATE              the transaction was not verified, or has ended since
         OUT_OF_ORDER_SEQUENCE_NUMBER   the batch has overtaken an earlier one
@@ -90,9 +90,10 @@ class Verifications:
         self._verifying.pop(producer_id, None)
 
     def on_marker(self, producer_id: int, epoch: int, *, is_strict: bool) -> None:
-        """Invalidate the producer's guard if this marker ends the transaction that is being verified.
+        """Cancel the producer's pending verification if a marker of this producer epoch ends the transaction being verified.
 
-        A strict marker has the epoch with which its producer continues, so it ends only a transaction of a lower epoch.
+        A marker ends a transaction of a lower epoch. It also ends one of the same epoch, unless `is_strict` says that the marker
+        already has the epoch of the producer's next transaction.
         """
         verifying = self._verifying.get(producer_id)
         if verifying is not None and (verifying.epoch < epoch or (verifying.epoch == epoch and not is_strict)):
@@ -107,7 +108,10 @@ class Verifications:
         return 0 <= decision <= self._ended.get(producer_id, -1)
 
     def note_ended(self, producer_id: int, decision: int) -> None:
-        """Record that the marker of this numbered decision was appended for the producer."""
+        """Remember the number of the commit or abort decision whose marker was just appended, so that a resent one is ignored.
+
+        A negative number is not remembered.
+        """
         if decision >= 0:
             self._ended.pop(producer_id, None)
             self._ended[producer_id] = decision

@@ -119,7 +119,11 @@ class _Cleaning:
             yield step_bytes
 
     def _map_batch(self, header: BatchHeader, batch: memoryview, transactions: CleanedTransactions) -> bool:
-        """Store the keys of a batch in the map, with their offsets. Return False if they do not all fit."""
+        """Store the keys of a batch in the map, with their offsets. Return False if they do not all fit.
+
+        Control batches, aborted batches and unreadable ones add no keys. For the first batch of a pass, the map is enlarged until
+        its keys fit.
+        """
         if not header.record_count:
             return True
         try:
@@ -223,7 +227,7 @@ class _Writer:
         self._bytes_since_entry = 0
 
     def add(self, batch: Buffer) -> None:
-        """Append a batch to the new segment, and index it if the index interval has passed."""
+        """Buffer a batch for the new segment, index it if the index interval has passed, and write the buffer if it is full."""
         header = BatchHeader._make(HEADER.unpack_from(batch))
         if self._size > 0 and self._bytes_since_entry >= self._interval_bytes:
             self._entries.append(IndexEntry(header.base_offset, self._size, self._max_timestamp))

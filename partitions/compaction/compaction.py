@@ -51,17 +51,17 @@ class Compaction:
 
     @property
     def last_run_ms(self) -> int:
-        """The time at which the last pass ended; -1 if there was none."""
+        """The wall time at which the last pass of compaction ended; -1 if there was none."""
         return self._log.compaction.last_run_ms
 
     @property
     def cleaned_to(self) -> int:
-        """The end of the clean part of the log."""
+        """The offset up to which the log has been compacted."""
         return self._log.compaction.cleaned_to
 
     @property
     def touched_to(self) -> Offset:
-        """The offset up to which compaction may have read, also in a pass that has not ended.
+        """The offset up to which the log is compacted, or a pass that this process began was planned to compact it.
 
         The records below it may have replaced earlier ones.
         """
@@ -73,7 +73,7 @@ class Compaction:
         return self._log.compaction.request_met
 
     def dirt(self, wall_ms: int) -> DirtyStats:
-        """Measure how much of the log is clean, and how much can be compacted now."""
+        """Measure the part of the log that is already compacted (clean), and the later part that can be compacted now (dirty)."""
         cleaned_to = self._log.compaction.cleaned_to
         limit = min(self._limit, self._recent_from(wall_ms))
         return dirt_of(self._log.segments, self._log.config, cleaned_to=cleaned_to, limit=limit, wall_ms=wall_ms)
@@ -81,7 +81,8 @@ class Compaction:
     def urgency(self, wall_ms: int) -> float:
         """Return the priority of this log for compaction: 0 if it is not due, and the highest value comes first.
 
-        After an operator's request, the call may roll the active segment.
+        It is the share of uncompacted bytes, plus 1 if `max.compaction.lag.ms` is exceeded. An operator's request gives 3, once
+        all earlier records may be compacted. For such a request, the call may roll the active segment.
         """
         config = self._log.config
         if self._status.role is Role.OFFLINE or not self._is_possible or not config.is_compacted:
@@ -93,7 +94,10 @@ class Compaction:
         return dirt.ratio + dirt.is_overdue if dirt.is_due(config) else 0.0
 
     def next_check_ms(self, wall_ms: int) -> float:
-        """Return the earliest time at which a log that is not due can become due, unless its segments or settings change."""
+        """Return the earliest time at which a log that is not due can become due, unless its segments or settings change.
+
+        The result is `wall_ms` if no such time is known, as while closed segments are too young or not committed.
+        """
         log = self._log
         if self._is_requested or not self._is_possible or self.dirt(wall_ms).end_offset < log.active.base_offset:
             return wall_ms  # closed segments may be too young, or not committed
@@ -102,7 +106,7 @@ class Compaction:
 
     @property
     def is_waiting(self) -> bool:
-        """Whether an operator has requested a compaction that is possible, and not complete yet."""
+        """Whether an operator's request for a compaction is not fulfilled yet, and the replica is neither closed nor damaged."""
         return self._is_possible and self._is_requested
 
     def begin(self, wall_ms: int, *, map_bytes: int, map_load: float) -> RunningPass:
@@ -138,8 +142,9 @@ class Compaction:
     def swap_in(self, cleaning: RunningPass, cleaned: CleanedGroup) -> Callable[[], None] | None:
         """Replace the source segments of a compacted segment with it, and return the remaining file work as a function.
 
-        The caller runs that function in another thread, before the next swap. Return None if the log has changed since the pass
-        began: then no further result of this pass counts.
+        The caller runs that function in another thread, before the next swap. If compaction removed nothing, the function only
+        deletes the new file. Return None if the replica is closed or damaged, was truncated, or has lost a source segment: then
+        no further result of this pass counts.
         """
         log = self._log
         old = [segment for segment in cleaning.segments if cleaned.base_offset <= segment.base_offset < cleaned.next_offset]
@@ -152,7 +157,8 @@ class Compaction:
     def met_damage(self, cleaning: RunningPass, bad: DamagedBatch) -> bool:
         """Mark the replica as damaged because a pass has found an invalid batch, and return True.
 
-        Return False instead if the log has changed since the pass began, so that the finding proves nothing.
+        Return False instead if the partition is closed, or if the log was truncated or has lost that segment since the pass
+        began.
         """
         if self._status.is_closed or not self._is_current(cleaning, bad.segment.base_offset):
             return False
@@ -160,7 +166,10 @@ class Compaction:
         return True
 
     def end(self, cleaning: RunningPass, cleaned: CleanedLog, wall_ms: int) -> None:
-        """Finish a pass: store how far the log is clean and which request is fulfilled, and delete leftover files."""
+        """Finish a pass: store how far the log is compacted and which request is fulfilled, and delete leftover files.
+
+        Nothing is stored or deleted if the partition is closed, or was truncated since the pass began.
+        """
         if self._status.is_closed:
             return
         log = self._log
@@ -187,9 +196,10 @@ class Compaction:
     # --- inside
 
     def _recent_from(self, wall_ms: int) -> Offset:
-        """Return the offset from which segments are too recent to compact, because uploads may lag behind them.
+        """Return the offset of the first segment that was written too recently to be compacted, or else the log end offset.
 
-        A restore may remove the last transactions, and then needs the values that they have replaced.
+        A segment waits for `upload_lag_ms`, unless an operator has requested the compaction: a restore may remove the last
+        transactions, and then needs the values that they have replaced. The result is not below `cleaned_to`.
         """
         log = self._log
         lag_ms = 0 if self._is_requested else min(self._settings.upload_lag_ms, log.config.max_compaction_lag_ms)

@@ -85,7 +85,7 @@ class CleanedLog:
 
 @dataclass(frozen=True, slots=True)
 class DirtyStats:
-    """The sizes and bounds of a log's clean part, and of the dirty part that can be compacted now."""
+    """The sizes and bounds of a log's compacted (clean) part, and of the later (dirty) part that can be compacted now."""
 
     first_dirty: int
     end_offset: Offset  # of what may be compacted
@@ -100,14 +100,15 @@ class DirtyStats:
         return self.dirty_bytes / total if total else 0.0
 
     def is_due(self, config: TopicConfig) -> bool:
-        """Return whether the log needs a compaction: it is overdue, or exceeds `min.cleanable.dirty.ratio`."""
+        """Return whether there are bytes to compact, and they exceed `max.compaction.lag.ms` or `min.cleanable.dirty.ratio`."""
         return self.dirty_bytes > 0 and (self.is_overdue or self.ratio > config.min_cleanable_dirty_ratio)
 
 
 def dirt_of(segments: Sequence[Segment], config: TopicConfig, *, cleaned_to: int, limit: int, wall_ms: int) -> DirtyStats:
-    """Measure the clean part of a log, and the dirty part that can be compacted now.
+    """Measure the compacted (clean) segments below `cleaned_to`, and the later (dirty) ones that can be compacted now.
 
-    Nothing from `limit` on counts, because it is not committed, or a transaction may still be open there.
+    The dirty part ends before the first segment that is active, reaches beyond the offset `limit`, or is younger than
+    `min.compaction.lag.ms`.
     """
     clean = [segment for segment in segments[:-1] if segment.next_offset <= min(cleaned_to, limit)]
     dirty = []

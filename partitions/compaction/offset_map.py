@@ -54,7 +54,10 @@ class OffsetMap:
         return self._offsets[self._find_slot(first, second)] - 1
 
     def widen(self) -> None:
-        """Double the size limit, for a first batch whose keys do not fit. Otherwise compaction could make no progress."""
+        """Double the map's size limit, without allocating anything yet.
+
+        A pass calls this if even the keys of its first batch do not fit, because it could otherwise make no progress.
+        """
         self._slots_max *= 2
 
     def _find_slot(self, first: int, second: int) -> int:

@@ -92,7 +92,10 @@ class RecordFilter:
         return decompress(header.compression, payload, bytes_max=self._job.decompressed_bytes_max)
 
     def _kept(self, header: BatchHeader, slices: list[Slice]) -> tuple[list[Slice], bool]:
-        """Return the records of a batch that stay, and whether it is the marker of a transaction without remaining records."""
+        """Return the records of a batch that stay, and whether it is the marker of a transaction without remaining records.
+
+        The batch is also reported to the tracker of transactions, so batches must come in the order of the log.
+        """
         is_past_horizon = NO_TIMESTAMP < header.delete_horizon_ms <= self._job.now_ms
         if header.is_control:
             is_idle = self.transactions.is_idle(header, slices[0][1] if slices else None)

@@ -42,9 +42,9 @@ class CleanedTransactions:
         return False
 
     def is_idle(self, header: BatchHeader, key: bytes | None) -> bool:
-        """Process a transaction marker, and return whether no batch of its transaction is left in the log.
+        """Process a transaction marker, and return whether the marker is obsolete: this read has met no batch of its transaction.
 
-        `key` is the key of the marker's record.
+        `key` is the key of the marker's record. A marker without a valid key counts as obsolete.
         """
         self._advance(header)
         producer_id = header.producer_id
@@ -67,7 +67,7 @@ class CleanedTransactions:
             self.is_aborted(header)
 
     def _advance(self, header: BatchHeader) -> None:
-        """Open the aborted transactions that begin at or before the end of this batch."""
+        """Start tracking the aborted transactions that begin at or before the end of this batch, and have not ended before it."""
         while self._upcoming and self._upcoming[0].first_offset <= header.last_offset:
             aborted = self._upcoming.popleft()
             if aborted.last_offset >= header.base_offset:  # otherwise it ended before the dirty part, where the first read begins

@@ -86,7 +86,7 @@ class Dedup:
             return []
 
     def put(self, batch: WriteBatch, offset: Offset) -> None:
-        """Add to `batch` a chunk with the event ids learned since the last call, and the deletion of expired chunks.
+        """Add to `batch` one store value with the event ids learned since the last call, and the deletion of expired values.
 
         All these ids belong to records below `offset`.
         """
@@ -99,7 +99,7 @@ class Dedup:
             batch.delete(self._keys.event_ids(self._chunks.popleft()))
 
     def exported(self, start: Offset, end: Offset) -> bytes | None:
-        """Encode the event ids of the offsets from `start` to below `end` as a chunk for a backup.
+        """Encode the remembered event ids of the records from `start` to below `end`, with their offsets, for a backup.
 
         Return None if there are none.
         """
@@ -107,9 +107,10 @@ class Dedup:
         return _encoded((), pairs) if pairs else None
 
     def add_exported(self, chunks: Sequence[bytes], end: Offset, wall_ms: int) -> None:
-        """Add the event ids from the chunks of a backup to a restored log that ends at `end`.
+        """Add the event ids that `exported` has encoded for a backup to a restored log, except those from offset `end` on.
 
-        The next snapshot saves all ids again.
+        If there are any, all ids begin a new window at `wall_ms`, and the stored ones are deleted until the next snapshot saves
+        them.
         """
         pairs = {pair for chunk in chunks for pair in _decoded(chunk)[1] if pair[1] < end}
         if pairs:
@@ -143,16 +144,17 @@ class Dedup:
         """Do nothing when the log start rises: an id is remembered for its window, even if its record is deleted."""
 
     def has_data_from(self, offset: Offset) -> bool:
-        """Return whether a stored chunk reaches beyond `offset`."""
+        """Return whether the store may have event ids of records at or above `offset`."""
         return bool(self._chunks) and self._chunks[-1] > offset
 
 
 def adapted(
     held: Dedup | None, tp: TopicPartition, store: KVStore, keys: Keys, config: TopicConfig, *, decompressed_bytes_max: int
 ) -> Dedup | None:
-    """Return the deduplication state for new topic settings: `held` with new limits, a new one, or None if it is off.
+    """Return the deduplication state for new topic settings: the current one (`held`) with new limits, a new one, or None.
 
-    Switching it off deletes the stored ids. After it is switched on, only later records are remembered.
+    It is None for an internal topic, or if deduplication is off; the ids that `held` has stored are then deleted. After it is
+    switched on, only later records are remembered.
     """
     window_ms = config.quorumlog_dedup_window_ms
     ids_max = config.quorumlog_dedup_ids_max
@@ -207,12 +209,12 @@ def ids_in(batch: Buffer, header: BatchHeader, bytes_max: int) -> list[Pair]:
 
 
 def _range(keys: Keys) -> tuple[bytes, bytes]:
-    """Return the range of keys of a partition's chunks in the store."""
+    """Return the range of store keys under which a partition's event ids are saved."""
     return keys.event_ids(0), keys.end_of(_KIND)
 
 
 def _encoded(marks: Sequence[Mark], pairs: Sequence[Pair]) -> bytes:
-    """Serialize a chunk of event ids."""
+    """Serialize hashed event ids with their offsets (`pairs`), and the periods in which they were learned (`marks`)."""
     parts = [_HEAD.pack(VERSION, len(marks), len(pairs))]
     parts += (_MARK.pack(mark.first_offset, mark.begun_ms, mark.last_ms) for mark in marks)
     parts += (event_id for event_id, _ in pairs)
@@ -221,7 +223,7 @@ def _encoded(marks: Sequence[Mark], pairs: Sequence[Pair]) -> bytes:
 
 
 def _decoded(value: bytes) -> tuple[list[Mark], list[Pair]]:
-    """Parse a chunk of event ids."""
+    """Parse saved event ids. Return the periods in which they were learned, and each hashed id with its offset."""
     _, mark_count, id_count = _HEAD.unpack_from(value)
     position = _HEAD.size + mark_count * _MARK.size
     marks = [Mark(*fields) for fields in _MARK.iter_unpack(value[_HEAD.size : position])]

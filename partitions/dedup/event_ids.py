@@ -82,7 +82,7 @@ class EventIds:
         self._make_room()
 
     def known(self, ids: Sequence[bytes], wall_ms: int) -> dict[bytes, int]:
-        """Return the offset of each of these hashed ids that was seen within the window."""
+        """Return the offset of each of these hashed ids that was seen within the window. Expired ids are forgotten first."""
         self.expire(wall_ms)
         offsets: dict[bytes, int] = {}
         for generation in self._generations:
@@ -172,7 +172,10 @@ class EventIds:
     # --- inside
 
     def _add(self, pairs: Sequence[Pair], now_ms: int) -> None:
-        """Insert ids into the newest generation, and begin a new one whenever that is full or too old."""
+        """Insert ids into the newest generation, a group of ids that are forgotten together.
+
+        A new generation begins whenever that one is full or too old. The oldest ones are dropped if the capacity is exceeded.
+        """
         generation_ids_max = max(1, self._ids_max // GENERATIONS)
         generation_ms = self._window_ms // GENERATIONS
         for start in range(0, len(pairs), generation_ids_max):
@@ -189,7 +192,10 @@ class EventIds:
         self._make_room()
 
     def _make_room(self) -> None:
-        """Drop the oldest generations until the ids fit the capacity."""
+        """Forget the oldest ids, a whole generation at a time, until the rest fit the capacity.
+
+        They are counted in `forgotten_early`.
+        """
         while len(self) > self._ids_max:
             oldest = self._generations[0]
             self.forgotten_early += len(oldest.ids)

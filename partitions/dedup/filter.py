@@ -20,7 +20,7 @@ from .event_ids import Pair
 
 
 class Originals(Value, frozen=True):
-    """The offsets of the originals, for a batch that consists only of duplicates."""
+    """The offsets of the earlier records with the same event ids, for a batch that consists only of duplicates."""
 
     first: int  # of the first record's original
     last: int  # the greatest
@@ -38,9 +38,10 @@ class Sifted(Value, frozen=True):
 def sift(
     batch: Buffer, header: BatchHeader, events: Events, dedup: Dedup, config: TopicConfig, *, end_offset: Offset, wall_ms: int
 ) -> Sifted:
-    """Remove the duplicate records from a batch that will be appended at `end_offset`, and count them.
+    """Return a batch that will be appended at `end_offset` without its duplicate records, and count these in `dedup.dropped`.
 
-    A record is a duplicate if its event id was seen within the window, or earlier in the same batch.
+    A record is a duplicate if its event id was seen within the window, or earlier in the same batch. The new ids are returned,
+    and not yet remembered.
     """
     marked, ids = events.marked, events.ids
     if not any(ids):
@@ -71,7 +72,8 @@ def sift(
 def originals_of_repeat(events: Events, dedup: Dedup, known: ProducerBatch, wall_ms: int) -> Originals:
     """Return the offsets with which to acknowledge a batch that an idempotent producer has resent.
 
-    They are those of `known`, its first copy, or those of the originals if it had only duplicates.
+    They are those of `known`, its first copy. If all its records were dropped as duplicates, the first offset is instead that of
+    the earlier record with the first event id.
     """
     first_copy = Originals(known.first_offset, known.last_offset)
     ids = [event_id for event_id in events.ids if event_id is not None]
@@ -83,9 +85,9 @@ def originals_of_repeat(events: Events, dedup: Dedup, known: ProducerBatch, wall
 
 
 def _find_originals(events: Events, dedup: Dedup, wall_ms: int) -> dict[bytes, int]:
-    """Return the offset of the original for each event id of the batch that was seen before.
+    """Return, for each event id of the batch that was seen within the window, the offset of the earlier record with that id.
 
-    An original without a scope counts for each scope, because an older gateway may have sent it.
+    An earlier id without a scope matches that id in every scope, because an older gateway may have sent it.
     """
     originals = dedup.ids.known([event_id for event_id in events.ids if event_id is not None], wall_ms)
     if not events.unscoped:

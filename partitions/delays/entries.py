@@ -90,7 +90,7 @@ class Entry(NamedTuple):
 
 
 def is_entry(header: BatchHeader) -> bool:
-    """Return whether a batch is an entry of delayed records."""
+    """Return whether a batch is an entry: a control batch that stores delayed records, or says what became of them."""
     return header.is_own_control and header.record_count > 0 and not is_reset(header)
 
 
@@ -105,9 +105,10 @@ def as_copied(batch: Buffer, header: BatchHeader) -> bytes:
 
 
 def is_completed(entry: BatchHeader, following: BatchHeader) -> bool:
-    """Return whether a PARKED or DELIVERED entry takes effect, judging by the batch that follows it in the log.
+    """Return whether a PARKED or DELIVERED entry takes effect, because no failover has separated it from its batch of records.
 
-    A gap between the two shows no failover, because compaction keeps the first batch of each leader epoch.
+    That is so if the `following` batch has the same leader epoch, or comes after a gap that compaction has left. If a mirror has
+    flagged the entry (`is_copied`), any following batch but a control batch is sufficient.
     """
     if following.leader_epoch == entry.leader_epoch or following.base_offset > entry.next_offset:
         return True
@@ -152,7 +153,7 @@ def read_entry(batch: Buffer) -> Entry:
 
 
 def floor_in(batch: Buffer) -> Offset | None:
-    """Return the offset that a FLOOR entry states, or None for any other entry or an unreadable one."""
+    """Return the offset in a FLOOR entry, below which no entry has a waiting record; None for another or an unreadable entry."""
     try:
         entry = read_entry(batch) if len(batch) <= FLOOR_BYTES_MAX else None
     except BatchError:

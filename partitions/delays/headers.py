@@ -69,9 +69,9 @@ class Split:
         return frozenset(request.offset_delta for request in self.requests if request.at_ms == CANCELLATION)
 
     def items(self, base_offset: Offset, now_ms: int) -> list[Item]:
-        """Convert the requests into the items of a PARKED entry, for a batch that is appended at `base_offset` at `now_ms`.
+        """Return the delayed records and cancellations with their offsets and due times, for a batch at `base_offset`.
 
-        A due time in the past becomes the present.
+        Delays count from `now_ms`. A due time in the past becomes `now_ms`.
         """
         return [
             Item(base_offset + delta, at_ms if at_ms == CANCELLATION else max(at_ms, now_ms + after_ms), record_id, body)
@@ -84,10 +84,11 @@ class Split:
         return list(dict.fromkeys((request.id, request.key) for request in self.requests if request.key))
 
     def with_targets(self, targets: Sequence[Target], *, are_cancelled: bool) -> "Split":
-        """Return a copy with the records that a search of all partitions has found for its cancellations.
+        """Return a copy with `targets`, the waiting records that a search of all partitions has found for its cancellations.
 
-        Unless they `are_cancelled` already, the first cancellation with a key stores them. Ids that are offsets are blanked: the
-        search has resolved them, and here they could name a record with another key.
+        Unless they `are_cancelled` already, they are also encoded into the first cancellation that has a record key. If a
+        cancellation with a key names an offset, that offset is removed: in this partition it could name a record with another
+        key.
         """
         requests = [
             request._replace(id=_OFFSET_ID) if request.key and is_offset(request.id) else request for request in self.requests
@@ -98,7 +99,7 @@ class Split:
         return replace(self, requests=requests, targets=targets)
 
     def only_cancellations(self) -> "Split":
-        """Return a copy that has only the cancellations, in an empty batch without a producer id.
+        """Return a copy without delayed records and ordinary records: only cancellations, and an empty batch without a producer.
 
         A cancellation with the id or the key of a delayed record of the batch is left out, because that record may be the
         replacement of what it cancels.

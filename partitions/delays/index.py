@@ -22,9 +22,10 @@ OFFSET_MAX = 1 << 62
 
 
 class EntryIndex:
-    """The stored index of the offsets at which a log has entries of delayed records, and of the floors that they state.
+    """The stored index of the offsets at which a log has control batches (entries) about delayed records.
 
-    It is a part of the log's derived data.
+    It also has the value of each FLOOR entry: the offset below which no entry has a waiting record. It is a part of the log's
+    derived data.
     """
 
     def __init__(self, store: KVStore, keys: Keys, *, is_blank: bool = False) -> None:
@@ -44,7 +45,7 @@ class EntryIndex:
                     yield self._keys.number_of(key)
 
     def floor(self, end: Offset) -> Offset:
-        """Return the floor that the last FLOOR entry below `end` states, or 0. No entry below the floor has a waiting record."""
+        """Return the offset below which no entry has a waiting record, according to the last FLOOR entry below `end`; or 0."""
         row = self._store.floor(self._keys.floor(end - 1), self._keys.floor(0)) if end > 0 else None
         return 0 if row is None else int.from_bytes(row[1], "big")
 

@@ -38,9 +38,10 @@ class Retries:
         self._turns = count()
 
     def must_wait(self, tp: TopicPartition, header: BatchHeader, split: Split, now: float) -> bool:
-        """Return whether a batch must be refused, because it uses the id of a cancellation whose retry is still expected.
+        """Return whether a batch must be refused, because it uses the id of a refused cancellation whose retry is still expected.
 
-        A batch that is itself a retry waits only for those that were refused before it, so two producers cannot block each other.
+        Otherwise that retry could cancel a record that was sent after it. A batch that is itself a retry waits only for those
+        that were refused before it, so two producers cannot block each other.
         """
         self._forget(now)
         if not self._awaited:
@@ -50,7 +51,10 @@ class Retries:
         return bool(turns) and all(min(turns) < awaited.turn for awaited in self._retried(tp, header, split).values())
 
     def expect(self, tp: TopicPartition, header: BatchHeader, split: Split, now: float) -> None:
-        """Note that the cancellations of this batch were refused, so that their retry is expected for `AWAITED_S`."""
+        """Remember that this batch was refused, and expect a retry of its cancellations for `AWAITED_S` seconds from `now`.
+
+        Only cancellations that have a record key, and that name an id and not an offset, are remembered.
+        """
         for record_id, awaited in self._retried(tp, header, split).items():
             self._awaited[tp, record_id] = awaited._replace(until=now + AWAITED_S)
             self._awaited.move_to_end((tp, record_id))

@@ -58,7 +58,7 @@ class Schedule:
     """
 
     def __init__(self, partition: Partition, table: Table | None = None) -> None:
-        """Create the schedule. It reuses the `table` of the previous epoch, if given, which knows where its deleted keys end."""
+        """Create the schedule. Pass the previous leader epoch's `table`, if any: it knows which deleted keys to skip."""
         log = partition.log
         self._status = partition.status
         self._appender = partition.appender
@@ -77,7 +77,7 @@ class Schedule:
     # --- replaying
 
     def replay_next(self, end: Offset, prefetched: Prefetched) -> bool | CacheMiss:
-        """Apply the next entry below `end` to the table.
+        """Apply the log's next control batch about delayed records, if it is below `end`, to the table of waiting records.
 
         Return True after progress, False if nothing is left to apply, or the `CacheMiss` to wait for. Raises ClusterError if the
         log is damaged.
@@ -110,7 +110,10 @@ class Schedule:
         return True
 
     def _counts(self, offset: Offset, prefetched: Prefetched) -> bool | CacheMiss:
-        """Return whether the paired entry at `offset` takes effect, because its batch follows it."""
+        """Return whether the PARKED or DELIVERED entry at `offset` takes effect, or the `CacheMiss` to wait for.
+
+        It has no effect if a failover has separated it from the batch of records that its leader appended directly after it.
+        """
         if self._log.epochs.epoch_at(offset + 1) == self._log.epochs.epoch_at(offset):
             return True
         if isinstance(entry := self._read(offset, prefetched, read_header), CacheMiss):
@@ -151,9 +154,9 @@ class Schedule:
             table.reset(self._position(floor))
 
     def _drop_missed(self) -> bool:
-        """Reset the table for a new replay if it has a record from below the floor.
+        """Empty the table and restart the replay if the table still has an entry that the log has deleted or declared obsolete.
 
-        Return whether it was reset. A replica that has copied a compacted log may know a record, and not its delivery.
+        Return whether it did. A replica that has copied a compacted log may know a record, and not its delivery.
         """
         oldest = self.table.oldest()
         if oldest is None or oldest >= self._floor:
@@ -169,9 +172,10 @@ class Schedule:
     # --- deciding, on a leader that has replayed its whole log
 
     def decide(self, due_by_ms: int) -> Decision | None:
-        """Return the next entry that ended transactions or records due by `due_by_ms` require, or None.
+        """Return the entry that the leader should append next, or None. Nothing is appended.
 
-        Transactions come first, because they may cancel what is due.
+        The outcomes of ended transactions come first, because they may cancel what is due. Then comes the delivery of the records
+        that are due by `due_by_ms`, as many as fit into one batch.
         """
         if (entry := self._settlement()) is not None:
             return Decision(entry)
@@ -187,18 +191,22 @@ class Schedule:
 
     @property
     def owed(self) -> dict[Offset, list[Target]]:
-        """The records in any partition that committed transactions have yet to cancel, by the offset of their PARKED entry.
+        """The waiting records in any partition that committed transactions have yet to cancel.
 
-        Such an entry is settled only after its targets are cancelled.
+        The keys are the offsets of the transactions' PARKED entries. The leader logs the commit of such an entry, which releases
+        its own delayed records, only after `on_targets_cancelled`.
         """
         return {location: targets for location, targets in self._targets.items() if targets}
 
     def on_targets_cancelled(self, location: Offset) -> None:
-        """Note that the targets of the PARKED entry at `location` are cancelled, so that it can be settled."""
+        """Record that all records in `owed[location]` are cancelled, so that the commit of that entry can be logged."""
         self._targets[location] = []
 
     def _waits_for_targets(self, location: Offset) -> bool:
-        """Return whether the committed entry at `location` has targets that are not cancelled yet, and add them to `owed`."""
+        """Return whether the committed PARKED entry at the offset `location` has yet to cancel records in any partition.
+
+        If so, those records are listed in `owed`.
+        """
         if location not in self._targets:
             self._targets[location] = self.table.targets_of(location)
         if not self._targets[location]:
@@ -206,7 +214,11 @@ class Schedule:
         return location in self._targets
 
     def _settlement(self) -> Entry | None:
-        """Return the next entry for transactions that have ended: CANCELLED for what a commit cancels, then SETTLED; or None."""
+        """Return the next entry that applies the outcome of ended transactions to their delayed records, or None.
+
+        A CANCELLED entry removes the waiting records that a commit cancels. After that, a SETTLED entry states which PARKED
+        entries were committed or aborted. A commit that has yet to cancel records listed in `owed` is left for later.
+        """
         log = self._log
         outcomes = list[tuple[Offset, bool]]()
         count = 0
@@ -257,11 +269,14 @@ class Schedule:
         return Decision(Entry(Kind.MOVED, items)) if items else None
 
     def _overdue_end(self, oldest: Offset, wall_ms: int) -> Offset:
-        """Return the end of the segment with the oldest waiting record if it is time to free that segment, and otherwise 0."""
+        """Return the end offset of the segment that contains `oldest` if its waiting records should be moved now, or else 0."""
         return self._log.segment_at(oldest).next_offset if wall_ms > self.next_move_ms() else 0
 
     def next_move_ms(self) -> float:
-        """Return the time after which the oldest waiting records should be copied to the log's end, to free their segment."""
+        """Return the time after which the oldest waiting records should be copied to the log's end, to free their segment.
+
+        It is 0 if they keep much more of the log than their own size, and NEVER if nothing waits before the active segment.
+        """
         log = self._log
         config = self._log.config
         size = self.table.size + RECORD_OVERHEAD * self.table.count

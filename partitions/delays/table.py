@@ -84,7 +84,8 @@ class Queue:
 class Table:
     """The waiting delayed records of one partition in the key-value store, indexed by due time, by id and by location.
 
-    The partition's schedule owns it. It does no I/O but that of the store.
+    A record's *origin* is the offset that its producer was given, and identifies it. Its *location* is the offset of the log
+    entry that has it now. The partition's schedule owns the table. It does no I/O but that of the store.
     """
 
     def __init__(self, store: KVStore, prefix: bytes) -> None:
@@ -98,7 +99,10 @@ class Table:
     # --- reading
 
     def next_due_ms(self) -> int | None:
-        """Return the earliest due time of a record outside open transactions, or None if there is none."""
+        """Return the earliest due time of a waiting record, or None.
+
+        A record of a transaction counts once its commit is applied.
+        """
         return self._by_time.first()
 
     def oldest(self) -> Offset | None:
@@ -108,9 +112,10 @@ class Table:
         )
 
     def by_time(self, after: tuple[int, Offset] = (0, -1), until_ms: int = 1 << 62) -> Iterator[Item]:
-        """Yield the records that are due by `until_ms`, in the order of delivery.
+        """Yield the records that are due by `until_ms`, in the order of delivery, and not those of undecided transactions.
 
-        The iteration begins after `after`, which is a due time and an origin.
+        A transaction is undecided here until its SETTLED entry is applied. The iteration begins after `after`, which is a due
+        time and the offset at which a record was produced.
         """
         for tail, _ in self._by_time.scan(_TWO.pack(after[0], after[1] + 1), _ONE.pack(until_ms + 1)):
             yield self._item(_TWO.unpack(tail)[1])
@@ -120,11 +125,17 @@ class Table:
         return (self._item(_TWO.unpack(tail)[1]) for tail, _ in self._by_location.scan(end=_ONE.pack(end)))
 
     def by_id(self, name: bytes, after: Offset = -1) -> Iterator[Item]:
-        """Iterate over the waiting records with the id `name` whose origins are above `after`."""
+        """Iterate over the waiting records with the id `name` that were produced at an offset above `after`.
+
+        `name` may also identify one record by its offset, as in a cancellation.
+        """
         return map(self._item, self._origins_of(name, after))
 
     def held(self, start: Offset = 0) -> Iterator[tuple[Offset, int]]:
-        """Yield the offset and the producer id of each PARKED entry from `start` on whose transaction is not settled."""
+        """Yield the offset and producer id of each PARKED entry from `start` on that awaits the outcome of its transaction.
+
+        The transaction may have ended already. The entry is listed until a SETTLED entry with that outcome is applied.
+        """
         if self._held.first() is not None:
             for tail, value in self._held.scan(_ONE.pack(start)):
                 yield _ONE.unpack(tail)[0], _ONE.unpack(value)[0]
@@ -134,20 +145,20 @@ class Table:
         return len(self._origins_at(location))
 
     def cancelled_by(self, location: Offset) -> list[Offset]:
-        """Return the origins of the waiting records that the transaction's entry at `location` cancels when it commits.
+        """Return the waiting records of this partition that the transaction's entry at the offset `location` cancels on commit.
 
-        One call returns at most `CANCELLED_AT_ONCE_MAX`.
+        Each is given by the offset at which it was produced. One call returns at most `CANCELLED_AT_ONCE_MAX`.
         """
         start = self._prefix + b"c" + _ONE.pack(location)
         cancels = ((_ONE.unpack(key[len(start) :])[0], record_id) for key, record_id in self._store.scan(start, start + _LAST))
         return self._victims(cancels, CANCELLED_AT_ONCE_MAX)
 
     def targets_of(self, location: Offset) -> list[Target]:
-        """Return the records in any partition that the transaction's entry at `location` cancels when it commits."""
+        """Return the records in any partition that the transaction's entry at the offset `location` lists to cancel on commit."""
         return decode_targets(self._store.get(self._prefix + b"e" + _ONE.pack(location)) or b"")
 
     def has(self, target: Target) -> bool:
-        """Return whether the record with the origin and the due time of `target` still waits."""
+        """Return whether a record with the produced offset (`origin`) and the due time of `target` still waits in this table."""
         value = self._store.get(self._records + _ONE.pack(target.origin))
         return value is not None and _RECORD.unpack_from(value)[0] == target.due_ms
 
@@ -204,9 +215,9 @@ class Table:
         self._save(batch, after)
 
     def _park(self, batch: WriteBatch, offset: Offset, entry: Entry) -> bool:
-        """Apply a PARKED entry outside a transaction: remove the records that it cancels, and add its own.
+        """Add to `batch` the effect of a PARKED entry outside a transaction: remove the records that it cancels, and add its own.
 
-        Return False, without adding any, if only some of its cancellations are done.
+        Return False, without adding any, if it has removed `CANCELLED_AT_ONCE_MAX` records. The entry must then be applied again.
         """
         cancels = _cancels(entry.items)
         victims = self._victims(((origin, record_id) for record_id, origin in cancels.items()), CANCELLED_AT_ONCE_MAX)
@@ -219,7 +230,7 @@ class Table:
         return True
 
     def _hold(self, batch: WriteBatch, offset: Offset, entry: Entry) -> None:
-        """Store the records and cancellations of a transaction's PARKED entry, which take effect only when it is settled."""
+        """Add to `batch` the delayed records and cancellations of a transaction's PARKED entry, inactive until it commits."""
         self._held.put(batch, _ONE.pack(offset), _ONE.pack(entry.producer_id))
         for item in entry.items:
             if item.due_ms == CANCELLATION:
@@ -230,7 +241,7 @@ class Table:
                 self._add(batch, item, offset, is_held=True)
 
     def _settle(self, batch: WriteBatch, location: Offset, *, is_commit: bool) -> None:
-        """Release the records of a transaction's entry for delivery if it was committed, and otherwise remove them.
+        """Apply a transaction's outcome to its entry at the offset `location`: queue its records for delivery, or remove them.
 
         Its cancellations are only dropped. The leader has logged their effect before, as CANCELLED, because the entry itself may
         be deleted first.
@@ -248,7 +259,10 @@ class Table:
             self._remove(batch, origins)
 
     def _add(self, batch: WriteBatch, item: Item, location: Offset, *, is_held: bool = False) -> None:
-        """Insert a record and its index keys. A record that `is_held` by a transaction is not queued for delivery yet."""
+        """Add a record and its index keys to `batch`.
+
+        With `is_held`, the record awaits the outcome of its transaction, and is not queued for delivery yet.
+        """
         origin, due_ms, record_id, body = item
         value = _RECORD.pack(due_ms, location, len(record_id)) + record_id + body
         batch.put(self._records + _ONE.pack(origin), value)
@@ -260,9 +274,9 @@ class Table:
         self.count, self.size = self.count + 1, self.size + len(value)
 
     def _remove(self, batch: WriteBatch, origins: Iterable[Offset]) -> None:
-        """Delete the records with these origins, and their index keys.
+        """Add to `batch` the deletion of the records that were produced at the offsets `origins`, and of their index keys.
 
-        A record may be missing, if it was parked before the offset at which the replay began.
+        A missing record is skipped: it may have been stored before the offset at which the replay began.
         """
         for origin in origins:
             key = self._records + _ONE.pack(origin)
@@ -289,9 +303,9 @@ class Table:
         self._by_time, self._by_location, self._held = (Queue(self._store, self._prefix + kind) for kind in (b"q", b"o", b"t"))
 
     def _victims(self, cancels: Iterable[tuple[Offset, bytes]], most: int) -> list[Offset]:
-        """Return the origins of at most `most` waiting records that these (origin, id) cancellations remove.
+        """Return the produced offsets of at most `most` waiting records that these cancellations remove.
 
-        A cancellation concerns only the records that were produced before it.
+        Each cancellation is its own offset and an id. It concerns only the records that were produced before it.
         """
         victims: dict[Offset, None] = {}
         for cancel_origin, record_id in cancels:
@@ -303,7 +317,10 @@ class Table:
         return list(victims)
 
     def _origins_of(self, record_id: bytes, after: Offset = -1) -> Iterator[Offset]:
-        """Yield the origins above `after` of the waiting records with this id, which may also name a record by its offset."""
+        """Yield the offsets above `after` at which the waiting records with this id were produced.
+
+        The id may also name an offset.
+        """
         if record_id.startswith(_OFFSET_ID):
             origin = int(record_id[1:]) if record_id[1:].isdigit() and len(record_id) < 20 else -1
             if origin > after and self._store.get(self._records + _ONE.pack(origin)) is not None:
@@ -314,7 +331,7 @@ class Table:
             yield _ONE.unpack_from(key, len(start))[0]
 
     def _origins_at(self, location: Offset) -> list[Offset]:
-        """Return the origins of the waiting records in the log entry at `location`."""
+        """Return the offsets at which the waiting records in the log entry at the offset `location` were produced."""
         return [_TWO.unpack(tail)[1] for tail, _ in self._by_location.scan(_ONE.pack(location), _ONE.pack(location + 1))]
 
     def _named(self, record_id: bytes) -> bytes:
@@ -322,7 +339,7 @@ class Table:
         return b"%bn%c%b" % (self._prefix, len(record_id), record_id)
 
     def _item(self, origin: Offset) -> Item:
-        """Load the waiting record with this origin, which must exist."""
+        """Load the waiting record that was produced at the offset `origin`. It must exist."""
         value = self._store.get(self._records + _ONE.pack(origin))
         assert value is not None, origin
         due_ms, _, id_size = _RECORD.unpack_from(value)
@@ -331,7 +348,7 @@ class Table:
 
 
 def _cancels(items: Iterable[Item]) -> dict[bytes, Offset]:
-    """Return the origin of the last cancellation of each id among the items."""
+    """Return, for each id that the items cancel, the offset of its last cancellation."""
     return {item.id: item.origin for item in items if item.due_ms == CANCELLATION}
 
 

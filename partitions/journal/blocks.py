@@ -151,7 +151,7 @@ def _damage(ring: memoryview, slots: Sequence[_Block | None], newest: _Block) ->
 
 
 def _stamps(block: memoryview) -> set[int]:
-    """Return the block numbers that are stamped on the sectors of a block."""
+    """Return the block numbers that end the sectors of a block. They differ if a write of the block was interrupted."""
     return {stamp - _STAMP_BASE for (stamp,) in _STAMP.iter_unpack(block.cast("Q")[_STAMPS].tobytes())}
 
 

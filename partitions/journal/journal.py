@@ -97,11 +97,14 @@ class Journal:
     # --- for logs
 
     def has_writes_to(self, directory: str, paths: Iterable[str]) -> bool:
-        """Return whether any of these segment files has journaled bytes that are not yet written back."""
+        """Return whether any of these segment files has journaled bytes that are not yet known to be synced in the file."""
         return not {file.path for file in self._files_in([directory])}.isdisjoint(paths)
 
     def revoke(self, directories: Iterable[str]) -> None:
-        """Sync the files of these logs, and exclude their writes from a replay; durable on return. Raises StorageError."""
+        """Sync the journaled files of these log directories, and durably exclude their earlier writes from a replay.
+
+        A log calls this before it truncates or replaces a file. Raises StorageError.
+        """
         revoked = [directory for directory in directories if directory in self._unsynced or directory in self._syncing]
         if not revoked:
             return
@@ -118,13 +121,13 @@ class Journal:
             self._syncing.pop(directory, None)
 
     def needs(self, directory: str, file: DiskFile) -> bool:
-        """Return whether a running or future write-back has to sync this segment file."""
+        """Return whether this segment file must stay open, because the journal is syncing it or has yet to sync it."""
         return file in self._held or file in self._unsynced.get(directory, ())
 
     def close_file(self, directory: str, file: DiskFile) -> None:
-        """Close a segment file now, or after its write-back if it needs one.
+        """Close a segment file now, or later if the journal has yet to sync it.
 
-        That write-back is requested at once, because a deleted file keeps its space while it is open.
+        That sync (a write-back) is then requested at once, because a deleted file keeps its space while it is open.
         """
         if self.needs(directory, file):
             self._retired.append((directory, file))
@@ -135,7 +138,10 @@ class Journal:
     # --- write-back
 
     def begin_write_back(self) -> tuple[list[DiskFile], int]:
-        """Start a write-back. Return the segment files to sync, and the block number to pass to `note_start` afterwards."""
+        """Start a write-back: the sync of the segment files that have journaled bytes, which frees the journal's blocks.
+
+        Return the files that the caller must sync, and the block number to pass to `note_start` afterwards.
+        """
         assert not self._held, "a write-back is running"
         files = self._files_in(self._unsynced)
         self._syncing = self._unsynced
@@ -144,21 +150,27 @@ class Journal:
         return files, self._next
 
     def open_for_notes(self) -> InPlaceFile:
-        """Open the journal's file a second time, for writing revocations and new starts.
+        """Open the journal's file a second time, for entries that cancel a log's writes or free old blocks. The caller closes it.
 
         With a separate descriptor, their sync does not wait for that of a flush round.
         """
         return self._disk.open_in_place(JOURNAL)
 
     def note_start(self, file: InPlaceFile, start: int) -> None:
-        """Write to the journal that the blocks below `start` are no longer needed. The caller syncs the file."""
+        """Write to the journal that the blocks below `start` are no longer needed, unless it says so already.
+
+        The caller syncs the file.
+        """
         if start > self._start:
             self._start = start
             has_room = self._note(file, [], 0)
             assert has_room, (self._durable_start, self._next, self._ring_size)
 
     def end_write_back(self) -> None:
-        """Finish a write-back whose new start is synced: free the blocks below it, and close the files that waited."""
+        """Free the blocks that `note_start` has declared unneeded, and close the files that were kept open for their sync.
+
+        Call it after the segments of `begin_write_back`, and then the journal, have been synced.
+        """
         self._durable_start = self._start
         self._syncing = {}
         self._held = set()

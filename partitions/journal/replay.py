@@ -43,7 +43,9 @@ class Replayed:
 def replay_journal(disk: Disk, store: KVStore) -> Replayed:
     """Write the journaled bytes that the segments lack, sync the segments, and remove the journal.
 
-    Call it before anything else uses the segments. Raises StorageError, and can then be repeated.
+    Call it before anything else uses the segments. Raises StorageError, and can then be repeated. If the journal is damaged or
+    does not fit a segment, the store records for each affected log that its end may be missing. The file is then kept as
+    `journal.damaged`.
     """
     contents = read_journal(disk, store)
     by_path = _by_path(disk, chain.from_iterable(contents.writes.values()))
@@ -95,9 +97,9 @@ def _by_path(disk: Disk, writes: Iterable[Write]) -> dict[str, list[Write]]:
 
 
 def _restore(file: InPlaceFile, writes: Iterable[Write], replayed: Replayed) -> None:
-    """Apply the journaled writes that one segment file lacks, or record a torn tail if they do not fit the file.
+    """Write the journaled bytes that one segment file lacks. If they do not fit it, note in `replayed` that its end is in doubt.
 
-    A damaged journal may have lost a revocation, so its writes only extend a file or fill its holes.
+    A damaged journal may have lost the entry that cancels these writes, so they then only extend a file or fill its holes.
     """
     for write in writes:
         present = _bytes_at(file, write)

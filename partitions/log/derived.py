@@ -101,7 +101,7 @@ class Derived:
             part.learn(stored, batch)
 
     def restore(self, offset: Offset, wall_ms: int, *, first_base: Offset) -> Offset:
-        """Load the producers and event ids from the newest snapshot at or before `offset`.
+        """Load the producers and event ids from the newest snapshot from `first_base`, the log's first segment, up to `offset`.
 
         Return the offset from which batches must be replayed.
         """
@@ -113,9 +113,10 @@ class Derived:
     # --- removing batches
 
     def forget_from(self, cut: Cut, segment_base: Offset, batch: WriteBatch) -> None:
-        """Remove the data that was derived from batches at or above `cut.offset`, and add the store's changes to `batch`.
+        """Remove the data that was derived from batches at or above the offsets in `cut`, and add the store's changes to `batch`.
 
-        `segment_base` is the base offset of the segment that contains the cut.
+        `segment_base` is the base offset of the segment that contains `cut.offset`. The stored sizes of that segment and of later
+        ones are deleted too. The producers in memory stay unchanged until they are restored.
         """
         for part in self._parts:
             part.forget_from(cut, batch)

@@ -28,7 +28,7 @@ class Location(Value, frozen=True):
         return [self.directory, LOGS_DIRECTORY] if is_new else [self.directory]
 
     def create_segment(self, base_offset: Offset, wall_ms: int, *, has_gaps: bool) -> Segment:
-        """Create an empty segment file and its entry in the catalogue. Neither is durable yet."""
+        """Create an empty segment file, and add it to the store's list of segments. Neither is durable yet."""
         segment = Segment(self.disk, self.directory, base_offset, created_ms=wall_ms, has_gaps=has_gaps)
         size = segment.file.size()
         assert size == 0, f"{segment.path} should be new and has {size} bytes"

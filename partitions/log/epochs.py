@@ -83,7 +83,7 @@ class LeaderEpochs:
         return self.epochs[index] if index >= 0 else UNDEFINED_EPOCH
 
     def contradiction(self, offset: Offset, leader_epoch: LeaderEpoch) -> str | None:
-        """Return an error message if a batch's leader epoch differs from the one recorded for its offset, or else None.
+        """Return an error message if a leader epoch is recorded for `offset` and differs from `leader_epoch`, or else None.
 
         No CRC covers a batch's leader epoch, so this comparison is needed to detect damage of that field.
         """

@@ -140,7 +140,7 @@ class _Examination:
         return {offset: position for offset, position in positions.items() if offset < self._synced_end}
 
     def _check_index(self, unmatched: dict[int, int], segment: Segment | None) -> None:
-        """Report the index entries of a segment for which no batch was found."""
+        """Report one problem if there are `unmatched` index entries (offset -> position), at which the segment has no batch."""
         if unmatched and segment is not None:
             self._note(
                 Kind.STORE,
@@ -158,7 +158,7 @@ class _Examination:
         return Kind.UNFINISHED if is_half_written(damaged) else Kind.IN_DOUBT
 
     def _wrong_sizes(self, segments: Sequence[Segment]) -> Iterator[Problem]:
-        """Yield a problem for each synced segment that is missing, or whose size differs from the catalogue.
+        """Yield a problem for each synced segment that is missing, or whose size differs from the one in the store.
 
         The size of the last segment is not compared: it may have grown since the last write to the store.
         """

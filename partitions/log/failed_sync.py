@@ -23,10 +23,10 @@ _COPY_SUFFIX = "~"  # appended to the segment's name while it is copied
 
 
 def copy_unsynced(disk: Disk, store: KVStore) -> list[str]:
-    """After a failed sync, replace each segment that has bytes above its checkpoint with a durable copy.
+    """If the disk has recorded a failed sync, replace each segment that has bytes above its checkpoint with a durable copy.
 
-    Return the paths of the replaced segments. Call it before any partition is opened. Raises StorageError, and must then be
-    repeated.
+    Return the paths of the replaced segments, and clear the record of the failure. Call it before any partition is opened. Raises
+    StorageError, and must then be repeated.
     """
     if not disk.has_failed_sync():
         return []

@@ -180,7 +180,8 @@ class OffsetIndex:
     def drain(self, batch: WriteBatch, *, below: int, all_entries: bool = False) -> None:
         """Add the pending entries below the synced offset `below` to `batch`, in blocks for the store.
 
-        A block that is not full is added only at the end of a segment, or with `all_entries`.
+        A block that is not full is added only at the end of a segment, or with `all_entries`. The caller must write `batch`:
+        these entries count as stored from now on, and old ones may be dropped from memory.
         """
         end = bisect_left(self._offsets, below)
         start = self._stored_count

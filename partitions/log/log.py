@@ -65,7 +65,8 @@ def open_log(
 ) -> tuple["Log", RecoveryReport, Damage | None]:
     """Recover a log from disk or create an empty one. Return it with the recovery report and any damage found.
 
-    `Partition.open` explains the last three arguments.
+    With `is_blank`, the log is known to be new, and nothing is read. If the caller passes `unsaved`, it must save it before it
+    uses the log. `journal` is that of the node.
     """
     derived = Derived(at, config, settings, is_blank=is_blank)
     if is_blank:
@@ -132,16 +133,18 @@ class Log:
     def last_stable_offset(self, high_watermark: Offset) -> Offset:
         """Return the offset up to which `read_committed` consumers may read (KIP-98).
 
-        It is at most the high watermark. Each transaction that begins below it has ended with a committed marker.
+        It is at most the high watermark. Each transaction with records below it has a commit or abort marker below the high
+        watermark.
         """
         transactions = self.producers.transactions
         first = transactions.first_unstable(high_watermark) if transactions else None
         return high_watermark if first is None else min(high_watermark, max(first, self.start_offset))
 
     def divergence(self, last_epoch: LeaderEpoch, end_offset: Offset) -> Diverging | None:
-        """Return where another replica's log diverges from this one, or None if no divergence is visible (KIP-595).
+        """Compare another replica's log, which ends at `end_offset` with a record of `last_epoch`, with this one (KIP-595).
 
-        The other log ends at `end_offset`, with a record of `last_epoch`. `epochs.py` has an example.
+        Return None if the leader epochs show no divergence. Otherwise return this log's greatest epoch that is not above
+        `last_epoch`, with its end offset. `epochs.py` has an example.
         """
         if last_epoch < 0:
             return None
@@ -177,13 +180,13 @@ class Log:
             found = found[count:]
 
     def roll_if_old(self, wall_ms: int) -> None:
-        """Begin a new segment if the active one is older than `segment.ms`."""
+        """Begin a new segment if the active one is not empty, and has reached its age limit (`roll_after_ms`)."""
         self.wall_ms = wall_ms
         if wall_ms >= self.rolls_at_ms and self.active.size > 0:
             self.roll(wall_ms)
 
     def roll(self, wall_ms: int) -> None:
-        """Close the active segment and begin another."""
+        """Begin a new active segment, and store the previous one's size and a snapshot of the producers. Nothing is synced."""
         self._create_files()
         batch = WriteBatch()
         put_segment(batch, self.keys, self.active.base_offset, self.active.record())
@@ -301,9 +304,10 @@ class Log:
         self.store.sync()
 
     def raise_start(self, offset: Offset) -> int:
-        """Raise the log start offset to `offset`, delete the segments below it, and return their number.
+        """Raise the log start offset to `offset`, delete the segments that lie wholly below it, and return their number.
 
-        An offset below the current start changes nothing. The active segment is never deleted.
+        An offset below the current start changes nothing. The active segment is never deleted. If no segment is deleted, the new
+        start is durable only after the next flush.
         """
         assert offset <= self.end_offset, (offset, self.end_offset)
         obsolete = list(takewhile(lambda segment: segment.next_offset <= offset, self.segments[:-1]))
@@ -350,7 +354,7 @@ class Log:
     def swap_in(self, old: Sequence[Segment], cleaned: CleanedGroup) -> PendingSwap:
         """Replace the `old` segments with a compacted one.
 
-        Readers see it at once. The caller must finish the returned swap, which blocks.
+        Readers see it at once. The caller must call `finish` on the result, which renames and deletes the files, and blocks.
         """
         self.settle_swap()
         if self.journal.has_writes_to(self.directory, [replaced.path for replaced in old]):
@@ -380,7 +384,10 @@ class Log:
         return self._swap
 
     def settle_swap(self) -> None:
-        """Finish a pending swap. Call this when a compaction has ended, and before files are truncated or deleted."""
+        """Finish renaming and deleting the files after the last `swap_in` of a compacted segment, if that is pending. Blocks.
+
+        Call this when a compaction has ended, and before files are truncated or deleted.
+        """
         if self._swap is not None:
             self._swap.finish()
             self._swap.segment.close()  # readers open it again, by its name
@@ -413,7 +420,7 @@ class Log:
         self._files.close_retired()
 
     def save_derived(self) -> None:
-        """Save the derived data, so that the next start need not read the end of the log."""
+        """Write the index, producers and event ids to the store, unsynced, so that the next start need not read the log's end."""
         batch = WriteBatch()
         self.derived.put_all(self.durable.end_offset, self.end_offset, self._bases, batch)
         self.store.write(batch)
@@ -428,7 +435,7 @@ class Log:
         self.durable.end_flush(self.durable.start_offset)
 
     def put_final(self, batch: WriteBatch) -> None:
-        """Add the active segment's catalogue entry and all derived data to `batch`, so that the next start can skip the scan.
+        """Add the active segment's size, the index and a snapshot to `batch`, so that the next start can skip the scan.
 
         The whole log must be synced.
         """

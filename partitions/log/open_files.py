@@ -51,7 +51,10 @@ class OpenFiles:
         return files, None
 
     def before_rewrite(self) -> None:
-        """Revoke the log's writes in the journal, before a file is truncated or replaced. Blocks if there are any."""
+        """Exclude the log's earlier writes from a replay of the journal, before a file is truncated or replaced.
+
+        If the journal has any, this syncs their files, and blocks.
+        """
         self._journal.revoke([self._directory])
         self._tail = None if self._unsynced else b""
 
@@ -76,9 +79,9 @@ class OpenFiles:
         self.retire(segment)
 
     def take(self, segment: Segment) -> DiskFile | None:
-        """Stop tracking a segment that is being replaced, and return its open file for the caller to close.
+        """Stop tracking a segment that is being replaced, and return its open file, if it has one, for the caller to close.
 
-        If a flush or a write-back may still sync the file, return None, and close the file afterwards.
+        If a flush or the journal may still sync the file, return None, and close the file afterwards.
         """
         self._unsynced.pop(segment, None)
         self._opened.pop(segment, None)
@@ -96,7 +99,7 @@ class OpenFiles:
             self.close_retired()
 
     def close_retired(self) -> None:
-        """Close the files that `retire` has set aside. The journal delays those that a write-back still needs."""
+        """Close the files that were kept open for a running flush. The journal closes those that it has yet to sync later."""
         for file in self._retired:
             self._journal.close_file(self._directory, file)
         self._retired.clear()

@@ -179,7 +179,7 @@ class _Recovery:
         self.derived.aborted.truncate(0, WriteBatch())
 
     def _list_segments(self) -> None:
-        """Finish an interrupted swap or deletion, and load the segments' names and sizes and the log start offset."""
+        """Load the segments' names and sizes and the log start offset, after finishing an interrupted compaction or deletion."""
         location = self.at
         recover_swap(location.disk, location.store, location.keys, location.directory)
         self.catalogue = read_segments(location.store, location.keys)
@@ -230,7 +230,7 @@ class _Recovery:
     # --- deciding what must be read
 
     def _open_segments(self) -> None:
-        """Restore the log from the store if the catalogue and a snapshot cover all segments, or else scan the rest."""
+        """Restore the log from the store if its list of segments and a snapshot cover all files, or else scan the rest."""
         self.is_new = self.promised_end < 0  # the process that made it may have died before its first flush
         first_base = self.segments[0].base_offset
         if first_base > self.start_offset:
@@ -250,7 +250,10 @@ class _Recovery:
             self._note_damage(self.end_offset, f"the log ends there, and was synced up to offset {self.recovery_point}")
 
     def _on_gap_at_start(self) -> None:
-        """Handle a first segment that begins after the log start offset: report damage, or reset a log that was never synced."""
+        """Handle a first segment that begins after the log start offset.
+
+        It is reported as damage if records were synced. Otherwise the log is marked to be emptied (`must_reset`).
+        """
         start = self.start_offset
         if self.promised_end < 0:  # the first file's name was never synced, so none of its records were acknowledged
             self.truncated_bytes = sum(segment.size for segment in self.segments)
@@ -268,7 +271,10 @@ class _Recovery:
         self.unsaved.save()
 
     def _count_trusted(self, segments: list[Segment]) -> int:
-        """Return the number of leading segments that were synced and match the catalogue, and fill in their fields from it."""
+        """Return how many leading segments were synced and match their records in the store, so that they need not be read.
+
+        Their end offsets and max timestamps are set from these records.
+        """
         for count, segment in enumerate(segments):
             record = self.catalogue.get(segment.base_offset)
             if record is None or record.size != segment.size or record.next_offset > self.recovery_point:
@@ -349,7 +355,10 @@ class _Recovery:
             raise DamagedBatch(segment, batch.position, expected, reason)
 
     def _save_segment_end(self, offset: Offset, snapshot_offset: int) -> None:
-        """Write the collected data to the store, so that memory does not grow with the length of the scan."""
+        """Write the index entries and other data collected up to a segment's end at `offset` to the store, to limit memory use.
+
+        A snapshot of the producers is included, unless the restored one (`snapshot_offset`) is newer.
+        """
         if offset >= snapshot_offset:
             self._put_snapshot(offset)
         self.derived.index.drain(self.batch, below=offset, all_entries=True)
@@ -357,7 +366,10 @@ class _Recovery:
         self.batch = WriteBatch()
 
     def _note(self, batch: LocatedBatch, segment: Segment, snapshot_offset: int) -> None:
-        """Update the derived data and the counters with a valid batch."""
+        """Add a valid batch that the scan has read to the derived data, the segment's max timestamp and the report's counters.
+
+        A batch below `snapshot_offset` updates only the index and the leader epochs of the derived data.
+        """
         header = batch.header
         stored = StoredBatch(header, segment, batch.position, header.size, segment.max_timestamp, self.wall_ms)
         self.derived.on_replayed(stored, self.batch, is_in_snapshot=header.next_offset <= snapshot_offset)
@@ -366,7 +378,10 @@ class _Recovery:
         self.batches += 1
 
     def _end_at(self, damaged: DamagedBatch) -> None:
-        """End the log before an invalid batch: truncate a torn write, or else report damage or a torn tail."""
+        """End the log before an invalid batch. Truncate the file only if the batch was half written, and so never acknowledged.
+
+        Otherwise the files stay unchanged, and damage is recorded: as certain if the bytes were synced, or else as uncertain.
+        """
         count = self.segments.index(damaged.segment) + 1
         self.segments, later = self.segments[:count], self.segments[count:]
         later_bytes = sum(segment.size for segment in later)

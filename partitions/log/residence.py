@@ -26,7 +26,10 @@ class Prefetched:
         self._counts: dict[Hashable, int] = {}
 
     def note(self, place: CacheMiss) -> None:
-        """Count one prefetch of the data that this cache miss names."""
+        """Count one prefetch of the data that this cache miss names.
+
+        After `PREFETCHES_MAX` prefetches, that data is read even if it blocks.
+        """
         self._counts[place.name] = self._counts.get(place.name, 0) + 1
 
     def missing_bytes(self, disk: Disk, segment: Segment, position: int, size: int) -> CacheMiss | None:

@@ -21,7 +21,10 @@ def kept_until_ms(segment: Segment, config: TopicConfig) -> float:
 
 
 def retained_from(segments: Sequence[Segment], config: TopicConfig, *, high_watermark: Offset, wall_ms: int) -> int:
-    """Return the base offset of the first segment that retention keeps. The active segment is always kept."""
+    """Return the base offset of the first segment that `retention.ms` and `retention.bytes` keep.
+
+    The active segment, and any segment that reaches beyond `high_watermark`, is always kept.
+    """
     size = sum(segment.size for segment in segments)
     excess = size - config.retention_bytes if config.retention_bytes >= 0 else 0
     offset = segments[0].base_offset

@@ -177,7 +177,8 @@ def read_from(
     """Read whole batches of a segment, from the one that contains `offset`, and return them with the next offset.
 
     The read starts at the index `entry`, which is up to `slack` bytes before that batch. It ends at the offset `limit`, or when
-    `room` bytes are used. With `prefetched`, it may return a cache miss instead. Raises DamagedBatch.
+    `room` bytes are used; the first batch may exceed them. With `prefetched`, it may return a cache miss instead. Raises
+    DamagedBatch.
     """
     wanted = max(room, HEADER_SIZE) + slack
     while True:

@@ -90,7 +90,7 @@ class Segment:
         return self.max_timestamp if self.max_timestamp >= 0 else self.written_ms
 
     def record(self) -> SegmentRecord:
-        """Return the segment's entry for the catalogue in the store."""
+        """Return the segment's size, end offset and times, as the store's list of segments has them."""
         return SegmentRecord(self.size, self.next_offset, self.max_timestamp, self.created_ms)
 
     def append(self, buffers: Sequence[Buffer], *, size: int, next_offset: Offset, max_timestamp: int) -> None:

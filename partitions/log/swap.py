@@ -54,9 +54,9 @@ class PendingSwap:
 
 
 def finish_swap(disk: Disk, store: KVStore, keys: Keys, directory: str) -> None:
-    """Carry out the swap that the store records, if any: rename the compacted file, and delete the replaced segments.
+    """Rename a compacted file to its segment's name and delete the segments that it replaces, if the store's key SWAP says so.
 
-    The key SWAP must be durable already. It is deleted at the end.
+    That key must be durable already. It is deleted at the end.
     """
     swap = read_swap(store, keys)
     if swap is None:
@@ -75,7 +75,7 @@ def finish_swap(disk: Disk, store: KVStore, keys: Keys, directory: str) -> None:
 
 
 def recover_swap(disk: Disk, store: KVStore, keys: Keys, directory: str) -> None:
-    """Finish a swap that a crash has interrupted, and delete compacted files that were never swapped in."""
+    """Finish an interrupted replacement of segments with their compacted file, and delete compacted files that are not in use."""
     if read_swap(store, keys) is not None:
         store.sync()  # otherwise a power failure could lose SWAP, but keep the changed files
         finish_swap(disk, store, keys, directory)

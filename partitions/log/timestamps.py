@@ -98,7 +98,11 @@ class TimeSearch:
         return log.index.floor_time(segment.base_offset, segment.next_offset, timestamp_ms)
 
     def _scan(self, segment: Segment, scan: Callable[..., T], entry: IndexEntry, *arguments: int) -> Steps[T]:
-        """Run `scan` over a segment as a step, with a separate file that stays valid if the log closes or deletes the segment."""
+        """Yield the call of `scan` on a segment for the caller to run, and return its result.
+
+        It reads a separate file, which stays valid if the log closes or deletes the segment. A compacted segment whose file is
+        about to be renamed is scanned at once instead.
+        """
         if segment.is_pinned:  # it was just written, and its name is about to change
             return scan(segment, entry, *arguments)
         # Opening a file may wait for its inode. Also, a search that still waits for its first step then holds no file.
@@ -160,7 +164,10 @@ class TimeSearch:
                 yield batch
 
     def _records(self, segment: Segment, batch: LocatedBatch) -> list[TimedOffset]:
-        """Return the offset and timestamp of each record of a batch. If they cannot be read, return those of the header."""
+        """Return the offset and timestamp of each record of a batch.
+
+        If the records cannot be parsed, return only the batch's base offset with its max timestamp.
+        """
         header = batch.header
         data = read_bytes(segment, batch.position, header.size, header.base_offset)
         try:

@@ -61,7 +61,10 @@ class OpenTransactions:
         return next(iter(self._open.values()), None)
 
     def first_unstable(self, high_watermark: Offset) -> int | None:
-        """Return the first offset of the oldest transaction that is open or has an uncommitted marker, or None."""
+        """Return the first offset of the oldest transaction that is open, or whose marker is not below `high_watermark`; or None.
+
+        The transactions whose markers are below it are forgotten.
+        """
         self.settle(high_watermark)
         first = self.first_open()
         if not self._decided:

@@ -325,11 +325,11 @@ class ProducerStates:
             )
 
     def _send_back_once(self, header: BatchHeader) -> None:
-        """Refuse an unknown producer's batch with NOT_LEADER_OR_FOLLOWER, unless it is the retry of the lowest one refused.
+        """Refuse an unknown producer's batch with NOT_LEADER_OR_FOLLOWER, unless it is the retry of the lowest sequence refused.
 
         An earlier batch of the producer may have reached this node before it became the leader. A client resends in the order of
-        the sequences, so it would send that one first. If the refused batch is the first to arrive again, there is none before
-        it.
+        the sequences, so it would send that one first. If more than `SENT_BACK_MAX` producers await a retry, the batch is
+        accepted.
         """
         sent_back = self._sent_back.pop(header.producer_id, None)
         if sent_back == (header.producer_epoch, header.base_sequence):

@@ -29,7 +29,11 @@ class Unacknowledged:
         self._newest: dict[Target, Successor] = {}
 
     def on_batch(self, target: Target, records: Buffer | None) -> tuple[bool, Successor | None]:
-        """Record a received batch. Return whether it directly follows an unacknowledged one, and a token for `on_settled`."""
+        """Record a received batch, and return whether it continues the sequence of an unacknowledged one.
+
+        The second value is a token for `on_settled`. A batch without a producer id, or without a whole header, is not recorded,
+        and gets (False, None).
+        """
         if records is None or len(records) < HEADER_SIZE:
             return False, None
         producer_id, epoch, sequence, count = _PRODUCER.unpack_from(records)
@@ -43,6 +47,9 @@ class Unacknowledged:
         return follows, successor
 
     def on_settled(self, target: Target, successor: Successor | None) -> None:
-        """Forget a batch that was acknowledged, or refused with an error after which its producer does not resend it."""
+        """Forget a batch that was acknowledged, or refused with an error after which its producer does not resend it.
+
+        `successor` is the token from `on_batch`. Nothing changes if a newer batch for that partition has arrived since.
+        """
         if successor is not None and self._newest.get(target) is successor:
             del self._newest[target]

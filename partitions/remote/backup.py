@@ -43,7 +43,7 @@ class MetadataKey(NamedTuple):
 
 
 class BackupKey(NamedTuple):
-    """The object key of a piece or a list in the backup of a compacted partition."""
+    """The key of an object in the backup of a compacted partition: a piece with its data, or the list of these pieces."""
 
     topic_id: UUID
     partition: int
@@ -68,7 +68,7 @@ class Piece(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class PartitionBackup:
-    """The backup of a compacted partition: the list of the pieces with what it had committed at `written_ms`.
+    """The backup of a compacted partition: the list of the objects (pieces) with what it had committed at `written_ms`.
 
     The first piece may begin below `start_offset`.
     """

@@ -29,7 +29,8 @@ def fits(manifest: Manifest, found: Packed, *, gap_end: Offset | None = None) ->
 def fits_record(recorded: RemoteLog, found: Packed) -> bool:
     """Return whether the last leader epoch of the object `found` is consistent with the remote log in the metadata.
 
-    The metadata knows only the leader epoch of the log's last record.
+    If the object ends where that log does, its epoch must be the log's last one. If it ends earlier, the epoch must not be
+    greater. An object that ends later always fits.
     """
     end = found.segment.end_offset
     epoch = found.epochs[-1][0]
@@ -77,7 +78,7 @@ class Chain:
         return self._chosen
 
     def _choose(self) -> None:
-        """Select from the current group of overlapping objects, preferring greater stamps, and begin a new group."""
+        """Select from the objects that overlap each other, preferring those written later, and begin a new group."""
         winners: list[Packed] = []
         candidates = sorted(self._overlapping, key=lambda candidate: candidate.segment.stamp, reverse=True)
         for packed in (candidate for candidate in candidates if candidate.segment.end_offset <= self._end):
@@ -101,7 +102,7 @@ class Chain:
     def _fill_to(self, end: Offset, candidates: Iterable[Packed]) -> None:
         """Fill a gap below `end` with the first part of a candidate that continues beyond `end`, if there is one.
 
-        That candidate replaces the selected objects with smaller stamps whose records it contains.
+        That candidate replaces the selected objects that were written before it, and whose records it contains.
         """
         if self._chosen and self._chosen[-1].segment.end_offset >= end:
             return

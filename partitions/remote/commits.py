@@ -36,7 +36,10 @@ class CommitNote(NamedTuple):
     places: frozenset[TopicIdPartition]
 
     def encode(self, bucket_id: UUID) -> bytes:
-        """Serialize the note for a commit marker. The partitions are left out if they do not fit into a marker."""
+        """Serialize the note for a commit marker. The partitions are left out if they do not fit into a marker.
+
+        A restore reads this note to learn which other partitions took part in the transaction.
+        """
         bits: dict[UUID, int] = defaultdict(int)
         for topic_id, partition in self.places:
             bits[topic_id] |= 1 << partition
@@ -48,9 +51,9 @@ class CommitNote(NamedTuple):
 
 
 def decode_note(data: bytes, bucket_id: UUID) -> CommitNote | None:
-    """Parse the note of a commit marker.
+    """Parse the data in a commit marker that identifies its transaction, and lists the partitions that took part.
 
-    Return None if the marker has no note, or has that of another cluster: a mirror or an earlier restore has copied it.
+    Return None if there is no such data, or if it names another bucket: a mirror or an earlier restore has copied the marker.
     """
     if not data.startswith(_signature(bucket_id)):
         return None
@@ -66,18 +69,18 @@ def commit_time_ms(buffer: Buffer, position: int, header: BatchHeader) -> int:
 
 
 def _signature(bucket_id: UUID) -> bytes:
-    """Return the bytes with which each note of this bucket begins: the version, and the end of the bucket's id."""
+    """Return the first bytes of the data that this bucket's cluster puts into a commit marker: version and end of bucket id."""
     return b"\0" + bucket_id.bytes[8:]
 
 
 @lru_cache(maxsize=1024)
 def _places(data: bytes) -> frozenset[TopicIdPartition]:
-    """Decode the topics section of a note into a set of partitions."""
+    """Decode the topic ids and bit masks in a commit marker into the set of the transaction's (topic id, partition) pairs."""
     return frozenset((topic_id, bit) for topic_id, mask in _masks(data) for bit in range(mask.bit_length()) if mask >> bit & 1)
 
 
 def _masks(data: bytes) -> Iterator[tuple[UUID, int]]:
-    """Yield each topic id in the topics section of a note, with the bit mask of its partitions."""
+    """Yield each topic id that a commit marker lists, with a mask that has one bit for each partition in the transaction."""
     end = 0
     while end < len(data):
         topic_id, size = _TOPIC.unpack_from(data, end)

@@ -15,9 +15,9 @@ from .commits import commit_time_ms
 
 
 class LastCommit:
-    """A tracker of the time of a partition's newest commit marker, which is given the batches of a backup.
+    """A tracker of the time of a partition's newest commit marker. It reads the batches of a backup while that is written.
 
-    It continues from the previous backup, and exists while one backup is written.
+    It continues from the time in the previous backup.
     """
 
     def __init__(self, previous: PartitionBackup | None, *, has_delays: bool) -> None:

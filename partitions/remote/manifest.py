@@ -131,7 +131,10 @@ class Manifest:
 
     @property
     def has_traces_of_delays(self) -> bool:
-        """Whether the manifest has any data about delayed records, and so needs the format QLM2 of level 4."""
+        """Whether the objects have entries of delayed records, or a commit time is kept from such objects.
+
+        The manifest is then encoded in the format QLM2, which needs format level 4.
+        """
         return self.has_delays or self.committed_ms > 0
 
     def summary(self) -> RemoteLog:
@@ -147,12 +150,12 @@ class Manifest:
         return bisect_right(self.pages, offset, key=_END)
 
     def page_of(self, offset: Offset) -> Page | None:
-        """Return the page that has the entry for `offset`, or None if the offset is beyond the last page."""
+        """Return the page, a separate object with older entries, that lists `offset`; None beyond the last page."""
         return self.pages[self.page_number(offset)] if self.pages and offset < self.paged_to else None
 
     @property
     def paged_to(self) -> Offset:
-        """The offset at which the last page ends; the start offset if there are no pages."""
+        """The end offset of the older segments listed in separate objects (pages); the start offset if there are none."""
         return self.pages[-1].end_offset if self.pages else self.start_offset
 
     def epoch_at(self, offset: Offset) -> LeaderEpoch:
@@ -196,7 +199,7 @@ class Manifest:
         return replace(self, epochs=tuple(sorted(starts.items())))
 
     def with_page(self, stamp: Stamp, count: int) -> tuple["Manifest", bytes]:
-        """Move the first `count` of `segments` to a new page. Return the new manifest and the bytes of the page."""
+        """Move the first `count` of `segments` to a separate object, a page. Return the new manifest and the page's bytes."""
         moved, rest = self.segments[:count], self.segments[count:]
         pages = (*self.pages, Page(stamp, moved[-1].end_offset))
         return replace(self, pages=pages, segments=rest, paged_size=self.paged_size + size_of(moved)), encode_page(moved)

@@ -49,7 +49,8 @@ class Limits(NamedTuple):
     def expire_together(self, first: RemoteSegment, later: RemoteSegment) -> bool:
         """Return whether two objects are close enough in age to be merged, so that retention deletes them together.
 
-        An object without timestamps ages from its upload on. It is not merged with one that has some, whose age it would take.
+        Time is divided into fixed periods of `period_ms`, and `later` must not be in a later one than `first`. Also, both or
+        neither must have timestamps, because an object without any ages from its upload on.
         """
         is_alike = (first.max_timestamp < 0) == (later.max_timestamp < 0)
         return is_alike and later.newest_ms // self.period_ms <= first.newest_ms // self.period_ms
@@ -60,7 +61,8 @@ def groups(
 ) -> Iterator[list[RemoteSegment]]:
     """Split consecutive segments into groups that each fit into one merged object, and yield the groups in order.
 
-    A large segment is alone in its group. A new group begins at each offset for which `is_border` is true.
+    A lost segment, or one with at least a quarter of `limits.size`, is alone in its group. A new group also begins at a segment
+    that is too new to expire with the group, and at each offset for which `is_border` is true.
     """
     group = list[RemoteSegment]()
     room = 0
@@ -81,8 +83,8 @@ def groups(
 def next_merge(grouped: Sequence[Sequence[RemoteSegment]], *, count_min: int) -> Sequence[RemoteSegment]:
     """Return the segments to merge next, or an empty sequence.
 
-    The first complete group with several members is merged whole. Otherwise the end of the last group is merged, if it has at
-    least `count_min` objects and at least twice the size of the first of them.
+    The first group with several members is merged whole, unless it is the last group, which can still grow. Of that one, the
+    longest tail is merged that has at least `count_min` objects, and at least twice the size of its first object.
     """
     if complete := next((group for group in grouped[:-1] if len(group) > 1), None):
         return complete

@@ -13,10 +13,10 @@ from .manifest import Manifest
 
 
 def unlisted(keys: Iterable[ObjectKey], recorded: Manifest, names: Container[str]) -> list[str]:
-    """Return the keys of a partition's orphans: objects older than the `recorded` manifest that are not among its `names`.
+    """Return the keys of a partition's objects that were written before the `recorded` manifest, and are not among its `names`.
 
-    Each later manifest adds only objects with greater stamps, so this is also right for a former leader. The exception is
-    the objects that fill a gap, which the caller counts among the names.
+    They are in a safe order for deletion. Each later manifest adds only newer objects, so this is also right for a former leader.
+    The exception is the objects that replace lost ones, which the caller counts among the names.
     """
     return _in_deletion_order(key for key in keys if key.stamp < recorded.stamp and key.name not in names)
 

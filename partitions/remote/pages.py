@@ -6,7 +6,7 @@ HELD_MAX = 16  # of 28 kB each
 
 
 class Pages:
-    """An LRU cache of the pages of a manifest, which also remembers the greatest timestamp of each page.
+    """An LRU cache of a manifest's pages, the separate objects that list its older segments, with each one's max timestamp.
 
     The tier owns it for one leader epoch. It never evicts the first page, which retention needs at each check.
     """

@@ -50,7 +50,7 @@ def read_remote(
 
 
 def epoch_end(tier: Tier, log: Log, epoch: LeaderEpoch) -> EpochEnd:
-    """Return where a leader epoch ends, considering both the remote and the local log.
+    """Return the greatest leader epoch that is not above `epoch`, with its end offset, in the remote and local log together.
 
     Raises a retriable ClusterError while the manifest loads.
     """
@@ -82,7 +82,10 @@ def _read(
 
 
 def _segments_after(tier: Tier, source: Source, offset: Offset) -> Iterator[RemoteSegment] | CacheMiss:
-    """Return the segments from the one that contains `offset` on, or begin to load the manifest or page that lists it."""
+    """Return the remote segments from the one that contains `offset` to the end of its page of the manifest.
+
+    If the manifest or that page is not loaded, begin to load it, and return the `CacheMiss` to wait for.
+    """
     if tier.manifest is None or offset >= tier.manifest.end_offset:
         return source.manifest()
     segments_or_page = tier.segments_after(tier.manifest, offset)

@@ -25,8 +25,8 @@ def local_limits(config: TopicConfig) -> tuple[int, int]:
 def keeps_only_a_tail(config: TopicConfig) -> bool:
     """Return whether a new replica may skip the uploaded records, and copy only the rest of the log (KIP-1023).
 
-    That requires a limit of the local retention, and uploads that are switched on. A topic with deduplication never skips,
-    because a replica derives the event ids from the records.
+    That requires an explicit `local.retention.ms` or `local.retention.bytes`, and uploads that are switched on. A topic with
+    deduplication never skips, because a replica derives the event ids from the records.
     """
     has_own_limit = config.local_retention_ms >= 0 or config.local_retention_bytes >= 0
     return has_own_limit and not config.remote_log_copy_disable and not config.quorumlog_dedup_window_ms
@@ -38,9 +38,9 @@ def is_locally_expired(segment: Segment, config: TopicConfig, wall_ms: int) -> b
 
 
 def _local_until_ms(segment: Segment, config: TopicConfig) -> float:
-    """Return the time at which a segment exceeds the local retention time.
+    """Return the time at which a segment exceeds the local retention time; NEVER without a limit.
 
-    Timestamps in the future do not keep a segment on the disk (KAFKA-20609).
+    Its age counts from its newest timestamp or its last write, whichever is earlier (KAFKA-20609).
     """
     limit_ms = local_limits(config)[0]
     return min(segment.newest_ms, segment.written_ms) + limit_ms if limit_ms >= 0 else NEVER
@@ -63,7 +63,7 @@ def next_local_expiry_ms(segments: Sequence[Segment], config: TopicConfig) -> fl
 def next_total_expiry_ms(
     oldest: Iterable[RemoteSegment], segments: Sequence[Segment], config: TopicConfig, wall_ms: int
 ) -> float:
-    """Return when the next object or local segment exceeds `retention.ms`, so that `total_start` can rise.
+    """Return the next time at which the first of the `oldest` objects, or a local segment, exceeds `retention.ms`; or NEVER.
 
     One that has expired and is still there is ignored, because it waits for another change.
     """
@@ -78,7 +78,8 @@ def next_total_expiry_ms(
 def local_start(segments: Sequence[Segment], config: TopicConfig, *, uploaded_to: Offset, wall_ms: int) -> Offset:
     """Return the offset below which local retention may delete the segments on the disk.
 
-    A segment is deleted only if it is uploaded, and is older than the window of deduplication.
+    A segment is deleted only if it exceeds the local limit of age or size, is not the active one, ends at or below `uploaded_to`,
+    and was last written before the window of deduplication.
     """
     limit_bytes = local_limits(config)[1]
     excess = sum(segment.size for segment in segments) - limit_bytes if limit_bytes >= 0 else 0

@@ -15,7 +15,7 @@ class CorruptObject(Exception):
 
 
 def sealed(parts: Iterable[Buffer], magic: bytes) -> bytes:
-    """Join the parts into one object, and append the seal: `magic` and a CRC-32C."""
+    """Join the parts into one object, and append its seal: the four bytes `magic` that name its format, and a CRC-32C."""
     parts = list(parts)
     crc = 0
     for part in parts:
@@ -35,7 +35,7 @@ def check_seal(data: Buffer) -> None:
 
 
 def opened(data: Buffer, magic: bytes) -> memoryview:
-    """Verify the CRC and the format `magic` of an object, and return its contents without the seal. Raises CorruptObject."""
+    """Verify the CRC and the format name `magic` at an object's end, and return the bytes before them. Raises CorruptObject."""
     view = memoryview(data)
     check_seal(view)
     if (stored_magic := bytes(view[-SEAL.size : -4])) != magic:

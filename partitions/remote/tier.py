@@ -39,7 +39,7 @@ class Source(Protocol):
         ...
 
     def pages(self, pages: Sequence[Page]) -> CacheMiss:
-        """Begin to load the first of these pages, and the greatest timestamps of the others. Return what to wait for."""
+        """Begin to load the first of these pages of the manifest, and the others' max timestamps. Return the miss to wait for."""
         ...
 
     def find(self, segment: RemoteSegment, following: Iterable[RemoteSegment] = ()) -> Cached | CacheMiss:
@@ -129,9 +129,10 @@ class Tier:
 
     @property
     def is_continued(self) -> bool:
-        """Whether the local log reaches the end of the remote log, and has the same leader epoch there.
+        """Whether the local log joins the remote log: it reaches the remote end, and has the same leader epoch there.
 
-        This is always true on a replica that has all committed records.
+        It is also true if there is no remote log, or that ends at or below the local start. It is always true on a replica that
+        has all committed records.
         """
         recorded = self.recorded
         log = self._log
@@ -142,9 +143,10 @@ class Tier:
         return not recorded.has_records or log.epochs.epoch_at(recorded.end_offset - 1) == recorded.last_epoch
 
     def kept_from(self, high_watermark: Offset) -> Offset:
-        """Return the first offset that must not be deleted, because delayed records may still wait from there on.
+        """Return the first offset that must not be deleted because a delayed record may wait there, or else `high_watermark`.
 
-        In a tiered log, a FLOOR entry counts only when it is uploaded. Otherwise the store would lose moved records.
+        In a tiered log, a FLOOR entry, which declares older entries obsolete, counts only when it is uploaded. Otherwise the
+        store would lose moved records.
         """
         entries = self._log.derived.entries
         config = self._log.config
@@ -157,31 +159,37 @@ class Tier:
         return next(entries.offsets(entries.floor(min(self.upload_offset, high_watermark)), high_watermark), high_watermark)
 
     def lacks_floor(self, high_watermark: Offset) -> bool:
-        """Return whether a committed FLOOR entry is not uploaded yet, so that an upload would raise `kept_from`."""
+        """Return whether an upload would raise `kept_from`, because the store still needs old entries of delayed records.
+
+        That is so while the committed FLOOR entry that declares them obsolete is only in the local log.
+        """
         return self.kept_from(high_watermark) < self.waiting_from(high_watermark)
 
     def waiting_from(self, end: Offset) -> Offset:
-        """Return the offset of the first entry that may have a waiting delayed record, by the local log below `end`."""
+        """Return the offset of the first local entry below `end` that may have a waiting delayed record, or else `end`."""
         return self._log.derived.entries.kept_from(end)
 
     @property
     def stranded_from(self) -> Offset | None:
-        """The offset from which delayed records may wait in objects whose batches the local log lacks; None if none can."""
+        """The offset from which delayed records may wait only in the object store; None if none can, or no manifest is loaded."""
         if (manifest := self.manifest) is None:
             return None
         start = max(manifest.waiting_from, self.start_offset)
         return start if start < min(manifest.delays_end, self._log.start_offset) else None
 
     def agrees_with(self, manifest: Manifest) -> bool:
-        """Return whether the local log reaches the end of an unrecorded manifest, and has the same leader epoch there."""
+        """Return whether the local log reaches the end of a manifest that the metadata lacks, with the same leader epoch.
+
+        It is also true if the manifest ends at or below the local start.
+        """
         end = manifest.end_offset
         log = self._log
         return end <= log.end_offset and (end <= log.start_offset or log.epochs.epoch_at(end - 1) == manifest.last_epoch)
 
     def retained_from(self, manifest: Manifest | None, *, limit: Offset, wall_ms: int) -> Offset:
-        """Return the log start offset that retention requires, at most `limit`.
+        """Return the start offset that retention requires of the whole log, remote and local. It does not advance beyond `limit`.
 
-        Without the oldest entries the age of the remote records is unknown, but the local ones alone may exceed the size.
+        If the manifest or its oldest page is not loaded, only `retention.bytes` applies, and only the local segments count.
         """
         config = self._log.config
         start = self.start_offset

@@ -43,9 +43,10 @@ class UploadWatermarks:
     times_ms: Mapping[TopicIdPartition, int] = field(default_factory=dict)  # when each was taken; 0 if it has no time
 
     def of(self, place: TopicIdPartition, shard: int) -> Offset:
-        """Return the offset in a shard of `__transaction_state` below which a partition has uploaded all transactions.
+        """Return how far the partition `place` has uploaded the transactions of partition `shard` of `__transaction_state`.
 
-        The result is 0 if the partition has no upload watermark.
+        The markers of all transactions that were decided below the returned offset of `shard` are uploaded or deleted in `place`.
+        The result is 0 if nothing is known.
         """
         watermark = self.reached.get(place, ())
         return watermark[shard] if shard < len(watermark) else 0
@@ -87,5 +88,5 @@ def decode_watermarks(data: Buffer) -> UploadWatermarks:
 
 
 def _latest(first: Decisions, second: Decisions) -> Decisions:
-    """Return the greater offset for each shard."""
+    """Return the element-wise maximum of two tuples of offsets, one for each partition of `__transaction_state`."""
     return tuple(max(pair) for pair in zip_longest(first, second, fillvalue=0))

@@ -99,7 +99,10 @@ class Follower:
         self._replica.on_reset(offset)
 
     def on_earlier_producers(self, leader_epoch: LeaderEpoch, earlier: EarlierProducers) -> None:
-        """Durably store the leader's snapshot of the producers whose records precede this empty log. Raises ClusterError."""
+        """Durably store the leader's snapshot of the producers whose records precede this empty log. Raises ClusterError.
+
+        The snapshot is ignored if the log has records or producers by now, or starts at offset 0.
+        """
         status = self._status
         status.check_follows(leader_epoch)
         if not self._lacks_producers():  # a late response to an older position
@@ -118,9 +121,10 @@ class Follower:
             self._truncate_at_damage()
 
     def truncate_torn_tail(self) -> None:
-        """Truncate the log's torn tail, if it has one, before this replica becomes the leader.
+        """Truncate the log at an invalid end that a crash may have left unsynced, before this replica becomes the leader.
 
-        The controller elects a replica with a torn tail only if no other has more committed records.
+        Damage of bytes that were certainly synced is left unchanged. The controller elects a replica with such an end only if no
+        other has more committed records.
         """
         if self._status.damage is not None and not self._status.damage.is_certain:
             self._truncate_at_damage()

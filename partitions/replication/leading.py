@@ -61,7 +61,10 @@ class Leader:
         return None
 
     def on_acknowledged(self, follower: NodeId, leader_epoch: LeaderEpoch, flushed_offset: Offset, now: float) -> None:
-        """Record that a follower has synced its log up to `flushed_offset`. The high watermark may advance."""
+        """Record that a follower has synced its log up to `flushed_offset`. The high watermark may advance.
+
+        It is ignored if this replica is damaged, or does not lead in `leader_epoch`.
+        """
         if self._status.damage is None:
             self._replica.on_acknowledged(follower, leader_epoch, flushed_offset, now)
 
@@ -75,7 +78,10 @@ class Leader:
         return self._replica.release(follower)
 
     def isr_wanted(self, now: float) -> tuple[NodeId, ...] | None:
-        """Return the ISR to propose to the controller; None if no change is needed, or a proposal is pending."""
+        """Return the ISR to propose to the controller, or None.
+
+        It is None if no change is needed, a proposal is pending, or this replica is damaged or does not lead.
+        """
         return self._replica.isr_wanted(now, log_start_offset=self._log.start_offset) if self._status.damage is None else None
 
     def _start_of_new_replica(self, follower: NodeId) -> Offset:

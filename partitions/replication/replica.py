@@ -173,7 +173,10 @@ class ReplicaCore:
     # --- the log
 
     def on_appended(self, log_end_offset: Offset, now: float) -> None:
-        """Record the log's new end offset after an append."""
+        """Record the log's new end offset after an append.
+
+        Without `waits_for_sync`, the records count as flushed at once, so the high watermark may advance.
+        """
         for follower in self._followers.values():
             if follower.flushed_offset >= self.log_end_offset:
                 follower.caught_up_at = now  # it had the whole log until this append
@@ -221,17 +224,17 @@ class ReplicaCore:
     def on_lost(self, follower: NodeId) -> None:
         """Record that a follower's replication stream has ended.
 
-        Its flushed offset still counts. It may return with another disk, so it must report a position again to join the set.
+        Its flushed offset still counts. It may return with another disk, so it must report a position again to join the ISR.
         """
         progress = self._followers.get(follower)
         if progress is not None:
             progress.is_fetching = progress.is_awaited = False
 
     def release(self, follower: NodeId) -> bool:
-        """Forget the progress of a damaged follower that wants to truncate its log, and return whether it may.
+        """Return whether a damaged follower may truncate its log now, and if so forget its offsets.
 
-        Return False while it is in the ISR, or in a proposal that the controller may still accept. In both cases it can join the
-        ISR again only after it has reported a new position.
+        It may not while it is in the ISR, or in a proposal that the controller may still accept, or if this replica does not
+        lead. Whatever the result, it can join the ISR again only after it has reported a new position.
         """
         progress = self._followers.get(follower)
         if not self.is_leader or progress is None:
@@ -246,14 +249,18 @@ class ReplicaCore:
     def on_paused(self, follower: NodeId, *, is_paused: bool) -> None:
         """Record that a follower has paused or resumed fetching.
 
-        If it is paused and behind, it is proposed for removal at once.
+        While it is paused it cannot join the ISR. If it is also behind, `isr_wanted` leaves it out without waiting for the lag
+        time.
         """
         progress = self._followers.get(follower)
         if progress is not None:
             progress.is_paused = is_paused
 
     def on_acknowledged(self, follower: NodeId, leader_epoch: LeaderEpoch, flushed_offset: Offset, now: float) -> None:
-        """Record that a follower has synced up to `flushed_offset`, and advance the high watermark if possible."""
+        """Record that a follower has synced up to `flushed_offset`, and advance the high watermark if possible.
+
+        It is ignored unless this replica leads in `leader_epoch`, has accepted the follower's position, and has that offset.
+        """
         progress = self._followers.get(follower)
         if not self.is_leader or leader_epoch != self.leader_epoch or progress is None:
             return  # rule 3
@@ -262,7 +269,10 @@ class ReplicaCore:
         self._note(progress, max(flushed_offset, progress.flushed_offset), now)
 
     def on_log_start(self, follower: NodeId, leader_epoch: LeaderEpoch, offset: Offset) -> None:
-        """Record the log start offset that a follower has made durable."""
+        """Record the log start offset that a follower has made durable.
+
+        It is ignored unless this replica leads in `leader_epoch`, and has accepted the follower's position.
+        """
         progress = self._followers.get(follower)
         if (
             self.is_leader
@@ -312,7 +322,7 @@ class ReplicaCore:
         return result if result != self.isr else None
 
     def is_at_rest(self) -> bool:
-        """Return whether the ISR needs no checks: all members have the whole log, and no other follower is fetching.
+        """Return whether the ISR needs no checks: its followers have flushed the whole log, and no other follower is fetching.
 
         That is true for most of a node's partitions, even while another node is down.
         """
@@ -414,7 +424,11 @@ class ReplicaCore:
         return follower.flushed_offset if follower is not None else UNKNOWN_OFFSET
 
     def _advance(self) -> None:
-        """Raise the high watermark to what the effective ISR and the awaited followers have flushed."""
+        """Raise a leader's high watermark to the lowest flushed offset of the replicas that commits wait for.
+
+        These are the ISR, its proposed members, and followers passed to `await_follower`. Nothing changes while the ISR is
+        smaller than `min_insync_replicas`.
+        """
         committed = self.flushed_offset
         if not self.is_leader or committed <= self.high_watermark:
             return
