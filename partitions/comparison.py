@@ -105,7 +105,7 @@ class Comparison:
         self._advance()
 
     def differences(self) -> dict[Offset, str]:
-        """Return a description of each of the first differences, by offset; empty if the logs match.
+        """Return a dict that maps the offset of each of the first differences to its description; empty if the logs match.
 
         Call it when the comparison is finished.
         """

@@ -60,7 +60,10 @@ PAIRED = frozenset({Kind.PARKED, Kind.DELIVERED})
 
 
 class Item(NamedTuple):
-    """One element of a PARKED or MOVED entry: a delayed record, or the cancellation of the records with an id."""
+    """One element of a PARKED or MOVED entry: a whole delayed record, or the cancellation of the records with an id.
+
+    `origin` is the offset in the response to its producer. A cancellation has `CANCELLATION` as its due time.
+    """
 
     origin: Offset
     due_ms: int

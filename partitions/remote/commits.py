@@ -24,7 +24,8 @@ _TOPIC = struct.Struct(">16sH")
 class CommitNote(NamedTuple):
     """The data in a commit marker that identifies its transaction and lists the partitions that took part.
 
-    The two times and the producer identify the transaction, also in the markers that another coordinator sends again.
+    The note does not contain the producer, which is in the marker's batch header. That producer and the two times identify the
+    transaction, also in the markers that another coordinator sends again.
     """
 
     begun_ms: int
