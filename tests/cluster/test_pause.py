@@ -14,6 +14,7 @@ from dataclasses import dataclass, field
 
 import pytest
 
+from quorumlog.admin import Admin
 from quorumlog.testing import LocalCluster
 from quorumlog.wire.errors import ErrorCode
 from tests.cluster.leaders import active_controller, leaders_of, wait_in_sync
@@ -38,7 +39,8 @@ pytestmark = [pytest.mark.process, pytest.mark.slow]
 TOPIC = "stand-still"
 PARTITIONS = 3
 ROUNDS = 2
-SETTINGS = {"session_timeout_ms": 1_000, "heartbeat_interval_ms": 200, "leader_rebalance_interval_s": 1}
+# Leadership does not return by itself. A slow node would lead again before it has refused its backlog, and accept the rest.
+SETTINGS = {"session_timeout_ms": 1_000, "heartbeat_interval_ms": 200, "leader_rebalance_interval_s": 0}
 ACKNOWLEDGED_BEFORE = 20
 SENT_ASLEEP = 200
 """Requests that each client sends while the node stands still."""
@@ -238,13 +240,16 @@ def produce_elsewhere(cluster: LocalCluster, victim: int, partition: int) -> Non
 
 
 def wait_spread(cluster: LocalCluster) -> None:
-    """All are in sync, and all know that the preferred replicas lead: each node leads something, and keeps it."""
+    """Elect the preferred replicas, and wait until all nodes know of it. Each node then leads a partition."""
     cluster.settled()
-    wait_until(
-        lambda: all(
-            one.leader_id == one.replica_nodes[0] for node in cluster.nodes for one in describe(node.kafka, TOPIC).partitions
-        )
-    )
+    with Admin(cluster.bootstrap_servers, timeout_s=60) as admin:
+
+        def are_preferred_leaders_known() -> bool:
+            admin.moves.elect()
+            partitions = [partition for node in cluster.nodes for partition in describe(node.kafka, TOPIC).partitions]
+            return all(partition.leader_id == partition.replica_nodes[0] for partition in partitions)
+
+        wait_until(are_preferred_leaders_known)
 
 
 def wait_until(holds: Callable[[], bool], timeout_s: float = 60.0) -> None:
