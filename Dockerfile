@@ -1,5 +1,5 @@
 # One quorumlog node. Its settings are environment variables, QUORUMLOG_<SETTING>; docker-compose.yml shows a cluster of three.
-# Without variables, it is a node for development with the console: see docs/connect.md.
+# Without variables, it is a node for development with the console: see docs/guides/connect.md.
 # Where no image registry can be reached, BASE_IMAGE may be any Debian 12 image with pip and Python 3.11 or later.
 ARG BASE_IMAGE=python:3.13-slim-bookworm
 

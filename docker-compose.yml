@@ -12,9 +12,9 @@
 #   QUORUMLOG_GATEWAY_PORT   the gateway's port on this host (default 19082)
 #   QUORUMLOG_IMAGE          the image (default quorumlog:local, built from this directory)
 #
-# docker-compose --profile gateway up -d    adds the HTTP gateway (127.0.0.1:19082), see docs/gateway.md
+# docker-compose --profile gateway up -d    adds the HTTP gateway (127.0.0.1:19082), see docs/features/gateway.md
 # docker-compose --profile monitoring up -d    adds Prometheus (127.0.0.1:9090) and Grafana (127.0.0.1:3000), see deploy/monitoring/
-# docker-compose --env-file deploy/tiered.env --profile tiered up -d    adds SeaweedFS for tiered storage, see docs/tiered-storage.md
+# docker-compose --env-file deploy/tiered.env --profile tiered up -d    adds SeaweedFS for tiered storage, see docs/features/tiered-storage.md
 
 x-image: &image
   image: ${QUORUMLOG_IMAGE:-quorumlog:local}

@@ -1,4 +1,4 @@
-"""The CPU time, nodes and disks that a load needs, computed from measured figures. docs/capacity.md explains them."""
+"""The CPU time, nodes and disks that a load needs, computed from measured figures. docs/reference/capacity.md explains them."""
 
 import math
 from dataclasses import dataclass

@@ -7,7 +7,7 @@
     {"process": 9, "invoked": 14.0, "completed": 14.1, "kind": "assign", "outcome": "ok", "keys": ["orders-0", "orders-1"]}
 
 A *key* is a partition, "topic-number". Times are seconds from any one start. Each value is sent once in a history.
-`docs/checker.md` explains every field. Files of Jepsen's events are recognized and read as well: `events.py`.
+`docs/reference/checker.md` explains every field. Files of Jepsen's events are recognized and read as well: `events.py`.
 """
 
 import itertools

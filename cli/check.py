@@ -37,7 +37,7 @@ def check(context: click.Context, history: Path, report: Path | None, limit: int
 
     \b
     Exit status: 0 no anomalies, 1 anomalies, 2 the history cannot be read or is empty.
-    docs/checker.md describes the format and the anomalies. Clients of any Kafka-compatible cluster can write it.
+    docs/reference/checker.md describes the format and the anomalies. Clients of any Kafka-compatible cluster can write it.
 
     \b
     quorumlog check history.jsonl --report plot.html

@@ -1,4 +1,4 @@
-"""Checks which features this system and installation support. docs/install.md lists what works where."""
+"""Checks which features this system and installation support. docs/reference/install.md lists what works where."""
 
 import os
 import sys

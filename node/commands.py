@@ -38,17 +38,17 @@ def run_command(config_file: str | None, settings: Sequence[str]) -> None:
 
 @click.command("settings")
 def settings_command() -> None:
-    """Print all settings as docs/configuration.md has them."""
+    """Print all settings as docs/reference/configuration.md has them."""
     click.echo(settings_page.render(), nl=False)
 
 
 @click.command("combinations")
 def combinations_command() -> None:
-    """Print the conflicts between features as docs/combinations.md has them."""
+    """Print the conflicts between features as docs/reference/combinations.md has them."""
     click.echo(combinations_page.render(), nl=False)
 
 
 @click.command("metrics")
 def metrics_command() -> None:
-    """Print all metrics as docs/metrics.md has them."""
+    """Print all metrics as docs/reference/metrics.md has them."""
     click.echo(metrics_page.render(), nl=False)

@@ -1,4 +1,4 @@
-"""Clusters for the tests of a service, with fault injection. docs/testing.md is the guide.
+"""Clusters for the tests of a service, with fault injection. docs/guides/testing.md is the guide.
 
 `Cluster` runs its nodes in this process, `LocalCluster` as processes. pytest imports this package in every run, for the plugin
 (plugin.py). Therefore each name is imported only when it is used.

@@ -1,4 +1,4 @@
-"""Mirrors: topics that the nodes copy from another cluster, with their offsets. docs/mirror.md is the guide.
+"""Mirrors: topics that the nodes copy from another cluster, with their offsets. docs/features/mirror.md is the guide.
 
 plan (what a new mirror would do) -> control (create, pause, delete) -> ending (promote, fail over); status serves all of them
 standby plans and starts a mirror of everything, also in the reverse direction; kinship tells it which direction is right

@@ -1,4 +1,4 @@
-"""Push subscriptions: topics that gateways deliver to URLs, each through a share group. docs/push.md is the guide.
+"""Push subscriptions: topics that gateways deliver to URLs, each through a share group. docs/features/push.md is the guide.
 
 stored (a subscription in the cluster) -> control (create, pause, rotate, delete) and status
 

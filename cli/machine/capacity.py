@@ -1,4 +1,4 @@
-"""`quorumlog capacity`: the machines that a load needs, computed from measured figures. docs/capacity.md explains them."""
+"""`quorumlog capacity`: the machines that a load needs, from measured figures. docs/reference/capacity.md explains them."""
 
 import math
 from dataclasses import dataclass
@@ -88,7 +88,7 @@ def _needs_of_store(load: Workload) -> list[ResourceNeed]:
     return [
         ResourceNeed("object store", remote, size_text(remote), "each record once"),
         ResourceNeed(
-            "puts per day", puts, f"{puts:,}", "without backups of compacted topics; docs/tiered-storage.md has the rest"
+            "puts per day", puts, f"{puts:,}", "without backups of compacted topics; docs/features/tiered-storage.md has the rest"
         ),
     ]
 
@@ -147,7 +147,8 @@ def duration(text: str) -> int:
 def capacity(hosts: int | None, output: str, **given: Any) -> None:
     """Compute the cores, memory and disks that a load needs.
 
-    The figures behind it were measured on one kind of machine: docs/capacity.md explains them, and how to measure yours.
+    The figures behind it were measured on one kind of machine: docs/reference/capacity.md explains them,
+    and how to measure yours.
 
     Example: quorumlog capacity --rate 50MB/s --partitions 3000 --replication-factor 3 --retention 7d
     """

@@ -111,7 +111,7 @@ def ignored_variables(variables: Mapping[str, str], own_settings: Mapping[str, s
     if others:
         warnings.append(
             f"warning: the image ignores {', '.join(others)}. It sets up its ids and listeners itself, "
-            "and docs/configuration.md lists the other settings"
+            "and docs/reference/configuration.md lists the other settings"
         )
     return warnings
 

@@ -1,4 +1,4 @@
-"""quorumlog as the broker of Celery: a transport for its messaging library, kombu. docs/celery.md is the guide.
+"""quorumlog as the broker of Celery: a transport for its messaging library, kombu. docs/features/celery.md is the guide.
 
     app = Celery(broker="quorumlog://localhost:9092")
 

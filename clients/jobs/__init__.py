@@ -1,4 +1,4 @@
-"""Send and run the jobs of queues, with threads or with asyncio. docs/workers.md is the guide.
+"""Send and run the jobs of queues, with threads or with asyncio. docs/features/workers.md is the guide.
 
     from quorumlog.clients import jobs
 

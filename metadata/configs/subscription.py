@@ -1,6 +1,6 @@
 """The settings of a push subscription: its topic, its URL and its secrets. A subscription exists as long as it has settings.
 
-It has the name and the permissions of its share group. The nodes only store it; gateways deliver (docs/push.md).
+It has the name and the permissions of its share group. The nodes only store it; gateways deliver (docs/features/push.md).
 """
 
 import re

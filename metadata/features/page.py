@@ -1,4 +1,4 @@
-"""Generates `docs/combinations.md` from the declarations. A test compares the two."""
+"""Generates `docs/reference/combinations.md` from the declarations. A test compares the two."""
 
 from . import FEATURES
 from .all_state_kinds import STATE_KINDS
@@ -8,7 +8,7 @@ from .state_kind import CopyMethod, CopyOutcome, Handling, StateKind
 
 HEAD = """# Combinations of features
 
-<!-- `python -m quorumlog.node combinations > docs/combinations.md` generates this page. Do not edit it. -->
+<!-- `python -m quorumlog.node combinations > docs/reference/combinations.md` generates this page. Do not edit it. -->
 
 A topic can have any features together, except for these pairs:
 
@@ -18,10 +18,10 @@ A topic can have any features together, except for these pairs:
 
 OLDER_LEVELS_HEAD = """
 *The state of the cluster* means internal topics such as `__consumer_offsets`. The nodes act on each of their records as soon as
-it is written, so none can be delayed. *Growth in order* means [adding partitions with `--keep-order`](growth.md).
+it is written, so none can be delayed. *Growth in order* means [adding partitions with `--keep-order`](../features/growth.md).
 
 A new cluster allows the following pairs. An upgraded cluster refuses them until you
-[raise its level](operations/upgrades.md#levels):
+[raise its level](../operations/upgrades.md#levels):
 
 | Feature | Other feature | Reason |
 |---|---|---|
@@ -36,7 +36,7 @@ Switching off a feature of the first column is not enough while its data remain,
 the topic's leaders know whether data remain. Switching on the other feature therefore fails with a timeout while a partition
 has no leader, or a leader that runs an older version.
 
-The [level](operations/upgrades.md) is the one that the cluster needs for a feature. The cluster cannot go below that level
+The [level](../operations/upgrades.md) is the one that the cluster needs for a feature. The cluster cannot go below that level
 while the feature is in use.
 
 | Feature | A topic has it if | Data that can remain | Level |
@@ -46,8 +46,9 @@ while the feature is in use.
 STATE_KINDS_HEAD = """
 ## What travels
 
-The table says what reaches the destination of a [mirror](mirror.md), a
-[restore from a bucket](tiered-storage.md#restore-a-cluster) and a [file backup](backup.md), from level 4 on. The commands name
+The table says what reaches the destination of a [mirror](../features/mirror.md), a
+[restore from a bucket](../features/tiered-storage.md#restore-a-cluster) and a [file backup](../features/backup.md),
+from level 4 on. The commands name
 each thing that is **left behind**, if the cluster has it. Records get new offsets when a file backup is restored, so the restore
 *translates* stored offsets: they point to the same records as before.
 The *lineage* of a topic lists the former topics whose offsets it continues, so that stored positions stay valid.
@@ -64,7 +65,7 @@ WORDS = {
 
 
 def render() -> str:
-    """Return the text of `docs/combinations.md`, in Markdown."""
+    """Return the text of `docs/reference/combinations.md`, in Markdown."""
     at_all_levels = "".join(_conflict_row(conflict) for conflict in CONFLICTS if conflict.ending_level is None)
     at_older_levels = "".join(_conflict_row(conflict) for conflict in CONFLICTS if conflict.ending_level is not None)
     pairs = at_all_levels + OLDER_LEVELS_HEAD + at_older_levels

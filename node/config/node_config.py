@@ -1,4 +1,4 @@
-"""One node's settings, frozen. Names carry their unit. `docs/configuration.md` lists the same table."""
+"""One node's settings, frozen. Names carry their unit. `docs/reference/configuration.md` lists the same table."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, fields

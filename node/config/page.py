@@ -1,4 +1,4 @@
-"""Generates `docs/configuration.md` from the tables of settings. A test compares the two."""
+"""Generates `docs/reference/configuration.md` from the tables of settings. A test compares the two."""
 
 import dataclasses
 import textwrap
@@ -22,7 +22,7 @@ PAGE_WIDTH = 130
 
 HEAD = """# Configuration
 
-<!-- `python -m quorumlog.node settings > docs/configuration.md` generates this page. Do not edit it. -->
+<!-- `python -m quorumlog.node settings > docs/reference/configuration.md` generates this page. Do not edit it. -->
 
 ## Nodes
 
@@ -92,7 +92,7 @@ Clients push metrics to the nodes, which pass them to `otlp_endpoint` (KIP-714).
 MIRRORS = """
 ## Mirrors
 
-`quorumlog mirror` sets these ([Mirrors](mirror.md)). In Kafka's protocol, a mirror is a resource of type 100.
+`quorumlog mirror` sets these ([Mirrors](../features/mirror.md)). In Kafka's protocol, a mirror is a resource of type 100.
 
 | Setting | Default | Allowed | Meaning |
 |---|---|---|---|

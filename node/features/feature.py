@@ -51,7 +51,7 @@ class NodeFeature:
     and `close`.
     """
 
-    TITLE: ClassVar[str]  # the heading of the feature's section in docs/metrics.md
+    TITLE: ClassVar[str]  # the heading of the feature's section in docs/reference/metrics.md
     METRICS: ClassVar[Sequence[Metric]]
 
     async def measure(self) -> None:

@@ -1,6 +1,7 @@
 """The metrics of a node: name, kind, unit, meaning, and what Kafka calls it.
 
-`docs/metrics.md` is generated from this table and from those of the features. A node does not start if it lacks one of these
+`docs/reference/metrics.md` is generated from this table and from those of the features.
+A node does not start if it lacks one of these
 metrics, or has another one.
 """
 
@@ -106,7 +107,7 @@ OF_THE_CORE: dict[str, tuple[Metric, ...]] = {
         gauge(
             "subscription.state",
             "1 for each subscription. `state` is `running`, `failing` (its receiver accepts nothing), `paused`, `disabled` or "
-            "`denied` (active controller only). [Gateways](push.md#monitoring) have further metrics",
+            "`denied` (active controller only). [Gateways](../features/push.md#monitoring) have further metrics",
             labels=("group", "state"),
         ),
     ),

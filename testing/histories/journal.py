@@ -1,4 +1,4 @@
-"""What one client did, and its translation into the operations of the checker (docs/checker.md)."""
+"""What one client did, and its translation into the operations of the checker (docs/reference/checker.md)."""
 
 import hashlib
 from collections.abc import Callable, Iterable, Iterator

@@ -1,4 +1,4 @@
-"""The examples of docs/checker.md are read, and docs/development/anomalies.md defines every kind that the checker knows."""
+"""The reference of the history checker and the definitions of its anomalies agree with the code."""
 
 import re
 from pathlib import Path
@@ -7,7 +7,7 @@ from quorumlog.checker.anomalies import MEANINGS
 from quorumlog.checker.history import read_history
 
 DOCS = Path(__file__).parents[2] / "docs"
-TEXT = (DOCS / "checker.md").read_text(encoding="utf-8")
+TEXT = (DOCS / "reference" / "checker.md").read_text(encoding="utf-8")
 ANOMALIES = (DOCS / "development" / "anomalies.md").read_text(encoding="utf-8")
 
 

@@ -15,7 +15,7 @@ from tests.cli.conftest import Run
 from tools.bench.published.data import Data
 from tools.bench.published.pages import DATA, ROOT
 
-PAGE = (Path(__file__).parents[2] / "docs" / "capacity.md").read_text(encoding="utf-8")
+PAGE = (Path(__file__).parents[2] / "docs" / "reference" / "capacity.md").read_text(encoding="utf-8")
 SMALL = Workload(bytes_per_s=10**6, partitions=10, replicas=3, retention_s=86_400, batch_bytes=10**5, reads=1, hosts=3)
 
 loads = st.builds(

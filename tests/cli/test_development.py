@@ -70,7 +70,7 @@ def target(*words):
 
 def test_the_workflow_the_printed_commands_and_a_reset(must, run, port, tmp_path):
     steps = yaml.safe_load((ROOT / "deploy/github/tests.yml").read_text())["jobs"]["test"]["steps"]
-    assert yaml.safe_load(blocks("docs/connect.md", "yaml")[1]) == steps[1:3]
+    assert yaml.safe_load(blocks("docs/guides/connect.md", "yaml")[1]) == steps[1:3]
     up, create = (shlex.split(line)[1:] for line in steps[2]["run"].splitlines())
     printed = must(*up)
     assert target() == f"127.0.0.1:{port}"

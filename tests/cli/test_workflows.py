@@ -284,7 +284,7 @@ def test_the_service_of_the_page_about_retries(run: Run, cluster: Cluster) -> No
     charged: list[str] = []
     payments = mock.Mock()  # it fails the first time
     payments.charge.side_effect = lambda customer, _total: charged.append(customer) if payments.charge.call_count > 1 else 1 / 0
-    text = (Path(__file__).parents[2] / "docs" / "retries.md").read_text(encoding="utf-8")
+    text = (Path(__file__).parents[2] / "docs" / "features" / "retries.md").read_text(encoding="utf-8")
     example = text.partition("```python\n")[2].partition("\n```")[0]
     example = example.replace("10s", "100ms").replace("127.0.0.1:19092", cluster.bootstrap_servers)
     service: dict[str, Any] = {"payments": payments}
@@ -326,8 +326,8 @@ def test_the_service_of_the_page_about_retries(run: Run, cluster: Cluster) -> No
 
 
 def test_the_recipes_of_the_page_about_backups(run: Run, cluster: Cluster) -> None:
-    """Each command of docs/backup.md, in its order, after the topic has been deleted."""
-    page = (Path(__file__).parents[2] / "docs" / "backup.md").read_text(encoding="utf-8")
+    """Each command of docs/features/backup.md, in its order, after the topic has been deleted."""
+    page = (Path(__file__).parents[2] / "docs" / "features" / "backup.md").read_text(encoding="utf-8")
     commands = [shlex.split(line, comments=True)[1:] for line in re.findall(r"^    (quorumlog .*)$", page, re.MULTILINE)]
     at = ("--bootstrap-server", cluster.bootstrap_servers)
     delete_topics(run, at)

@@ -29,7 +29,7 @@ LISTENER, PROTOCOL = "SECURED", "SASL_SSL"
 USER, MECHANISM = "matrix", "SCRAM-SHA-512"
 LOGIN_MODULE = "org.apache.kafka.common.security.scram.ScramLoginModule"
 HOST = "127.0.0.1"
-SECURITY_PAGE = Path(__file__).parents[2] / "docs" / "security.md"
+SECURITY_PAGE = Path(__file__).parents[2] / "docs" / "features" / "security.md"
 LIFE = timedelta(days=1)
 TIMEOUT_S = 30
 # What the user may do everything with. The cluster's name is Kafka's own.
@@ -42,7 +42,7 @@ RESOURCES = {
 
 
 def java_recipe(*, authority: str, user: str, password: str) -> dict[str, str]:
-    """The properties that docs/security.md recommends for Java clients, so that the tools and clients here prove them."""
+    """The properties that docs/features/security.md recommends for Java clients, so that the clients here prove them."""
     (text,) = re.findall(r"^\*\*Java\*\*.*?```properties\n(.*?)```", SECURITY_PAGE.read_text(), re.MULTILINE | re.DOTALL)
     for example, value in {"/path/to/ca.pem": authority, '"alice"': f'"{user}"', '"..."': f'"{password}"'}.items():
         assert example in text, f"{SECURITY_PAGE.name}: the properties for Java have no {example}"

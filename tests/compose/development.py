@@ -1,4 +1,4 @@
-"""The compose file of docs/connect.md: an application in a container and a client on the host use the image at the same time."""
+"""The compose file of docs/guides/connect.md: a container and a client on the host use the image at the same time."""
 
 import sys
 import tempfile
@@ -29,7 +29,7 @@ def judge_development(compose: Sequence[str], image: str = IMAGE) -> None:
         ports = ReservedPorts(1)
         stack.callback(ports.release)
         kafka, console, registry = (f"127.0.0.1:{ports.base_port + offset}" for offset in (0, 100, 200))
-        text = blocks("docs/connect.md", "yaml")[0]
+        text = blocks("docs/guides/connect.md", "yaml")[0]
         project = yaml.safe_load(
             text.replace("127.0.0.1:9092", kafka).replace("127.0.0.1:9292", registry).replace("127.0.0.1:19080", console)
         )

@@ -1,4 +1,4 @@
-"""The image by itself: its size, what it has taken from its base, and the test cluster of docs/testcontainers.md."""
+"""The image by itself: its size, what it has taken from its base, and the test cluster of docs/reference/testcontainers.md."""
 
 import tenacity
 

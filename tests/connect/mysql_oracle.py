@@ -27,7 +27,7 @@ from tests.databases import maria_server, mysql_server
 NAMES = ("a", "bücher")
 REFUSED_TABLES_MAX = 100
 SERVER_CRASHES_MAX = 3
-MAY_STOP = "while its copy was interrupted|an interrupted copy cannot continue"  # docs/cdc-mysql.md, "Limits"
+MAY_STOP = "while its copy was interrupted|an interrupted copy cannot continue"  # docs/reference/cdc-mysql.md, "Limits"
 
 
 class ServerLost(BaseException):

@@ -1,4 +1,4 @@
-"""The blocks of shell code in `docs/operations/` and `docs/production.md`, run as a reader would run them."""
+"""The blocks of shell code in `docs/operations/` and `docs/guides/production.md`, run as a reader would run them."""
 
 import os
 import re

@@ -117,7 +117,7 @@ def wait_until_healthy(login: dict[str, str]) -> None:
 @pytest.mark.process
 @pytest.mark.slow
 def test_the_page_leads_to_three_nodes_and_a_fourth(tmp_path: Path) -> None:
-    page, also_loopback = "../production.md", {".example": ".example,127.0.0.1"}
+    page, also_loopback = "../guides/production.md", {".example": ".example,127.0.0.1"}
     run_block(page, tmp_path, changes=also_loopback)
     with ExitStack() as stack:
         stack.callback((ports := ReservedPorts(4)).release)
@@ -139,7 +139,7 @@ def test_the_page_leads_to_three_nodes_and_a_fourth(tmp_path: Path) -> None:
 @pytest.mark.slow
 def test_an_administrator_who_is_locked_out_sets_a_new_password(tmp_path: Path) -> None:
     """The steps of security.md. The unit formats again at each start, which must not bring the first password back."""
-    run_block("../production.md", tmp_path, changes={".example": ".example,127.0.0.1"})
+    run_block("../guides/production.md", tmp_path, changes={".example": ".example,127.0.0.1"})
     with ExitStack() as stack:
         stack.callback((ports := ReservedPorts(4)).release)
         lost = login_of_admin(tmp_path, ports.base_port)

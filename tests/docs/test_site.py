@@ -24,7 +24,7 @@ def test_the_generated_pages_are_current() -> None:
 
 
 def test_the_symptoms_name_errors_that_exist() -> None:
-    named = set(re.findall(r"`([A-Z]+_[A-Z_]+)`", (ROOT / "docs" / "reference" / "errors.md").read_text()))
+    named = set(re.findall(r"`([A-Z]+_[A-Z_]+)`", (ROOT / "docs" / "guides" / "troubleshooting.md").read_text()))
     assert named and named <= {code.name.upper() for code in ErrorCode}
 
 

@@ -4,7 +4,7 @@ import re
 
 from tests.docs.blocks import ROOT
 
-PAGE = ROOT / "docs" / "reference" / "errors.md"
+PAGE = ROOT / "docs" / "guides" / "troubleshooting.md"
 OUR_SECTIONS = ("A command fails", "A node exits or warns")
 PLACEHOLDER = r"(?:\{[^{}\n]+\}|%[\d.]*[dfrs])"
 

@@ -25,7 +25,7 @@ ONLY_OUR_PLUGIN = {"PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1", "PYTEST_PLUGINS": "quo
 def test_the_five_minute_start(tmp_path: Path) -> None:
     ports = ReservedPorts(3)
     free = {"9092": ports.base_port, "9292": ports.base_port + 200, "19080": ports.base_port + 99}
-    page = (DOCS / "start.md").read_text().replace("up --detach", "up --detach --base-port 9092 --console-port 19080")
+    page = (DOCS / "guides" / "start.md").read_text().replace("up --detach", "up --detach --base-port 9092 --console-port 19080")
     # Without the address, the commands would prefer a cluster that the developer runs at 19092.
     variables = {
         "XDG_STATE_HOME": str(tmp_path),
@@ -45,7 +45,11 @@ def test_the_five_minute_start(tmp_path: Path) -> None:
 def test_the_disaster_drill(tmp_path: Path) -> None:
     ports = {"19092": ReservedPorts(1), "29092": ReservedPorts(1)}
     try:
-        follow(re.sub("[12]9092", lambda found: str(ports[found[0]].base_port), (DOCS / "drill.md").read_text()), tmp_path, {})
+        follow(
+            re.sub("[12]9092", lambda found: str(ports[found[0]].base_port), (DOCS / "operations" / "drill.md").read_text()),
+            tmp_path,
+            {},
+        )
     finally:
         for running in tmp_path.glob("*/cluster.json"):
             subprocess.run(
@@ -65,7 +69,7 @@ def test_the_page_about_mirrors(tmp_path: Path) -> None:
     with Cluster(nodes=1) as old, Cluster(nodes=1) as new:
         old.create_topic("orders")
         addresses = {"SOURCE": old.bootstrap_servers, "QUORUMLOG_BOOTSTRAP_SERVER": new.bootstrap_servers}
-        follow((DOCS / "mirror.md").read_text(), tmp_path, addresses)
+        follow((DOCS / "features" / "mirror.md").read_text(), tmp_path, addresses)
         assert "orders" in new.topics()
 
 
@@ -82,7 +86,7 @@ def test_a_migration_by_backup_moves_records_offsets_and_schemas(tmp_path: Path)
 
         addresses = {"OLD": old.bootstrap_servers, "NEW": new.bootstrap_servers}
         addresses |= {"OLD_REGISTRY": old.schema_registry_url, "NEW_REGISTRY": new.schema_registry_url}
-        follow((DOCS / "migration.md").read_text().partition("## Without a connection")[2], tmp_path, addresses)
+        follow((DOCS / "features" / "migration.md").read_text().partition("## Without a connection")[2], tmp_path, addresses)
 
         assert [record.value for record in new.records("orders")] == [b"order 1"]
         with Consumer({"bootstrap.servers": new.bootstrap_servers, "group.id": "billing"}) as consumer:

@@ -140,4 +140,4 @@ def test_each_declaration_is_whole():
 
 
 def test_the_page_is_current():
-    assert (ROOT / "docs/combinations.md").read_text() == page.render()
+    assert (ROOT / "docs/reference/combinations.md").read_text() == page.render()

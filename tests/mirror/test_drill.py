@@ -1,4 +1,4 @@
-"""The drill of docs/drill.md, twice, between clusters of three processes with logins, while clients write and bill orders."""
+"""The drill of docs/operations/drill.md, twice, between clusters of three processes with logins, under load."""
 
 import json
 import threading

@@ -38,7 +38,7 @@ def test_the_tutorial_of_the_migration(kafka, new, tmp_path):
     kafka.client.topics.create("orders", partitions=3)
     assert write(kafka, "orders", "the first order", "the second order", "the last order") == []
     kafka.client.groups.commit("billing", {TopicPartition("orders", 0): 2})
-    page = (ROOT / "docs" / "migration.md").read_text().partition("## Without a connection")[0]
+    page = (ROOT / "docs" / "features" / "migration.md").read_text().partition("## Without a connection")[0]
     follow(page, tmp_path, {"OLD": kafka.bootstrap_servers, "NEW": new.bootstrap_servers})
     assert read(new, "orders") == read(kafka, "orders")
     assert write(new, "orders", "an order in the new cluster") == []

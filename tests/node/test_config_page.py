@@ -6,11 +6,11 @@ from quorumlog.metadata.configs.broker import BROKER_SETTINGS
 from quorumlog.metadata.configs.topic import TOPIC_SETTINGS
 from quorumlog.node.config.page import render
 
-PAGE = Path(__file__).parents[2] / "docs" / "configuration.md"
+PAGE = Path(__file__).parents[2] / "docs" / "reference" / "configuration.md"
 
 
 def test_the_page_is_as_the_code_says() -> None:
-    """docs/configuration.md is written from the tables; `python -m quorumlog.node settings > docs/configuration.md` renews it."""
+    """The page is written from the tables; `python -m quorumlog.node settings > docs/reference/configuration.md` renews it."""
     assert PAGE.read_text(encoding="utf-8") == render()
 
 

@@ -1,4 +1,4 @@
-"""Tries the package on other systems and Pythons. docs/install.md says what this proves, and what it does not.
+"""Tries the package on other systems and Pythons. docs/reference/install.md says what this proves, and what it does not.
 
 python -m tests.platforms wheels         each system and version finds wheels for all dependencies
 python -m tests.platforms tools          pipx and `uv tool` install a command that runs the demo

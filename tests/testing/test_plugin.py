@@ -69,8 +69,8 @@ def python(*words: str, directory: Path = ROOT) -> subprocess.CompletedProcess[s
 def test_a_project_with_the_pages_the_example_and_one_anomaly(tmp_path: Path) -> None:
     """One run for all of them, because it takes seconds to start."""
     shutil.copytree(ROOT / "examples" / "tests", tmp_path / "example", copy_function=shutil.copyfile)  # Wine has no CopyFile2
-    (tmp_path / "pyproject.toml").write_text(*blocks("docs/testing.md", "toml"))
-    (tmp_path / "test_page.py").write_text("\n".join(blocks("docs/testing.md", "python")))
+    (tmp_path / "pyproject.toml").write_text(*blocks("docs/guides/testing.md", "toml"))
+    (tmp_path / "test_page.py").write_text("\n".join(blocks("docs/guides/testing.md", "python")))
     (tmp_path / "test_readme.py").write_text(*[one for one in blocks("README.md", "python") if "(quorumlog)" in one])
     (tmp_path / "test_user.py").write_text(USERS_TESTS)
     options = ["--strict-markers", "--strict-config", "--import-mode=importlib", "--quorumlog-seed=7"]

@@ -13,7 +13,7 @@ clusterId: ""
 # The DNS domain of Kubernetes, for the full names in certificates.
 clusterDomain: cluster.local
 
-# Settings of all nodes (docs/configuration.md), such as {num_partitions: 6}. A change restarts the nodes one at a time.
+# Settings of all nodes (docs/reference/configuration.md), such as {num_partitions: 6}. A change restarts the nodes one at a time.
 settings: {}
 # Further variables and volumes of the node's container, for secret settings, credentials and files.
 env: []

@@ -1,4 +1,4 @@
-"""The exactly-once consumer and the outbox with Django's ORM, and the examples of docs/django.md."""
+"""The exactly-once consumer and the outbox with Django's ORM, and the examples of docs/features/django.md."""
 
 import asyncio
 import re
@@ -23,7 +23,7 @@ from tests.databases import postgres_server
 from tests.machine import POSTGRES_USER
 
 pytestmark = pytest.mark.slow
-PAGE = Path(__file__).parents[3] / "docs" / "django.md"
+PAGE = Path(__file__).parents[3] / "docs" / "features" / "django.md"
 
 
 @pytest.fixture(scope="module")

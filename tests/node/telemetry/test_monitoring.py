@@ -39,8 +39,8 @@ def expressions() -> Iterator[str]:
 
 
 def test_the_page_is_as_the_code_says() -> None:
-    """`python -m quorumlog.node metrics > docs/metrics.md` renews it."""
-    assert (ROOT / "docs" / "metrics.md").read_text(encoding="utf-8") == render()
+    """`python -m quorumlog.node metrics > docs/reference/metrics.md` renews it."""
+    assert (ROOT / "docs" / "reference" / "metrics.md").read_text(encoding="utf-8") == render()
 
 
 @pytest.mark.parametrize("expression", list(expressions()))

@@ -1,4 +1,4 @@
-"""Delivers push subscriptions to their URLs. docs/push.md is the guide.
+"""Delivers push subscriptions to their URLs. docs/features/push.md is the guide.
 
 Pusher (which subscriptions run) -> SubscriptionDelivery (one of them) -> ShareClient (locked records)
                                                                        -> message_of -> ReceiverClient.post -> Flow (concurrency)
