@@ -4,7 +4,7 @@
 """Appends record batches, each in two steps: inspect, then append. `shared/produce_answer.py` waits and builds the response.
 
     handle_produce -> Appends.append_round -> Writes.inspect_if_small -> Writes.append     for each batch
-                                           -> Writes.end_round                             once
+                                           -> Effects.perform_round                        once
                    -> PendingProduceResponse.respond                                       once
 
 The appends happen before the handler returns, so batches are appended in the order of their arrival. There are two exceptions:
@@ -119,10 +119,9 @@ class Appends:
         """
         writes = self.services.writes
         now = self.services.clock.now
-        write_round = writes.begin_round()
         ends_at = now() + duration_max_s
         admitted_topic = None
-        try:
+        with writes.begin_round() as write_round:
             for outcome, records in entries:
                 try:
                     if outcome.topic is not admitted_topic:
@@ -138,8 +137,6 @@ class Appends:
                     outcome.error = error.bare()
                 if now() > ends_at:
                     break
-        finally:
-            writes.end_round(write_round)
         return None
 
     async def inspect_and_append(self, outcome: ProducedBatch, records: Buffer | None) -> None:
@@ -260,11 +257,8 @@ class Appends:
         self, partition: Partition, outcome: ProducedBatch, batch: InspectedBatch, guard: VerificationGuard | None = None
     ) -> None:
         """Append a batch that had to wait, in a round of its own. Raises ClusterError."""
-        write_round = self.services.writes.begin_round()
-        try:
+        with self.services.writes.begin_round() as write_round:
             self._append(write_round, partition, outcome, batch, guard)
-        finally:
-            self.services.writes.end_round(write_round)
 
     def _append(
         self,

@@ -218,7 +218,8 @@ class Turns:
 class Starts:
     """Limits the time that all connections together spend starting slow requests in one turn of the event loop.
 
-    If requests must wait, a pause precedes their turn. Owned by `ClientConnections`.
+    `LoopBudget` protects the node's timers from all requests. This smaller limit protects produce and fetch from the slow ones:
+    if those must wait, a pause precedes their turn. Owned by `ClientConnections`.
     """
 
     def __init__(self, now: Callable[[], float]) -> None:

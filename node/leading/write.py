@@ -3,7 +3,7 @@
     inspect_if_small   validate the batch -> WriteStep.examine
     inspect            validate it in a thread -> WriteStep.examine_slowly -> WriteStep.prepare
     append             reserve disk space -> WriteStep.admit -> Appender.append -> metrics
-    end_round          Effects.perform_round, once for all batches since `begin_round`
+    begin_round        a `with` block of appends, at whose end Effects.perform_round runs once
     write              a round with one `append`
     write_decided      reserve disk space -> the caller's `Append` -> Effects.perform
 
@@ -12,7 +12,7 @@ If the disk has no room, the append is refused, and the node tries to hand the p
 
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
-from typing import Protocol, TypeVar
+from typing import Protocol, Self, TypeVar
 
 from msgspec import Struct
 
@@ -25,7 +25,7 @@ from quorumlog.wire.errors import ClusterError, ErrorCode
 
 from ..measures.traffic import TrafficCounters
 from ..replication.disk_space import DiskSpace
-from ..replication.effects import PartitionListener
+from ..replication.effects import Effects, PartitionListener
 from ..replication.replicas import Replicas
 
 Result_co = TypeVar("Result_co", bound=AppendResult | None, covariant=True)
@@ -53,7 +53,16 @@ class WriteRound(Struct):
     now: float
     wall_ms: int  # by this node's clock, for the limits of timestamps
     agreed_wall_ms: int
+    effects: Effects
     appended: list[tuple[Partition, AppendResult]]
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        """Pass the batches to the followers' streams and to the flusher, also after an error."""
+        if self.appended:
+            self.effects.perform_round(dict(self.appended), self.appended)
 
 
 class WriteStep:
@@ -119,13 +128,8 @@ class Writes(PartitionListener):
     # --- batches of records
 
     def begin_round(self) -> WriteRound:
-        """Begin a round of appends. The caller must call `end_round`, also after an error."""
-        return WriteRound(self._clock.now(), self._clock.wall_ms(), self._agreed_clock.wall_ms(), [])
-
-    def end_round(self, write_round: WriteRound) -> None:
-        """Pass the batches of a round to the followers' streams and to the flusher."""
-        if write_round.appended:
-            self._effects.perform_round(dict(write_round.appended), write_round.appended)
+        """Begin a round of appends, for use in a `with` statement."""
+        return WriteRound(self._clock.now(), self._clock.wall_ms(), self._agreed_clock.wall_ms(), self._effects, [])
 
     def inspect_if_small(self, write_round: WriteRound, partition: Partition, records: Buffer) -> InspectedBatch | None:
         """Validate a producer's batch on the event loop, with each step's quick check.
@@ -164,11 +168,8 @@ class Writes(PartitionListener):
 
     def write(self, partition: Partition, batch: InspectedBatch) -> AppendResult:
         """Append a batch of this node in a round of its own. Raises ClusterError."""
-        write_round = self.begin_round()
-        try:
+        with self.begin_round() as write_round:
             return self.append(write_round, partition, batch)
-        finally:
-            self.end_round(write_round)
 
     def append(
         self,

@@ -25,7 +25,7 @@ from collections.abc import Collection, Iterable, Sequence
 from quorumlog.host.ports import Clock, KVStore, Worker
 from quorumlog.partitions.journal.journal import Journal
 from quorumlog.partitions.partition import Partition, ReplicaRole
-from quorumlog.partitions.results import LEADER, AppendResult, PartitionChanges
+from quorumlog.partitions.results import LEADER, AppendResult
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import NodeId, Offset
 from quorumlog.wire.wording import counted
@@ -120,25 +120,24 @@ class Effects:
             if getattr(type(listener), name) is not getattr(PartitionListener, name):
                 listeners.append(listener)
 
-    def perform(self, partition: Partition, appended: Sequence[AppendResult] = ()) -> PartitionChanges:
-        """Perform a round of one partition, to which this node has just `appended` as the leader. Return its changes."""
-        return self.perform_round([partition], [(partition, batch) for batch in appended])[partition]
+    def perform(self, partition: Partition, appended: Sequence[AppendResult] = ()) -> None:
+        """Perform a round of one partition, to which this node has just `appended` as the leader."""
+        self.perform_round([partition], [(partition, batch) for batch in appended])
 
-    def perform_round(self, partitions: Iterable[Partition], appended: AppendedBatches = ()) -> dict[Partition, PartitionChanges]:
+    def perform_round(self, partitions: Iterable[Partition], appended: AppendedBatches = ()) -> None:
         """Notify waiting requests, the flusher and listeners of the partitions' changes since their last rounds.
 
-        Return these changes. No partition may occur twice. `appended` has the batches that this node has appended as leader.
+        No partition may occur twice. `appended` has the batches that this node has appended as leader.
         """
         if appended:  # before the flusher, because the followers need longer than the local sync
             for listener in self._append_listeners:
                 listener.on_appended(appended)
-        changes: dict[Partition, PartitionChanges] = {}
         unsynced: dict[Partition, None] = {}
         advanced: dict[Partition, None] = {}  # led by this node, with a new high watermark or log start
         faulty: dict[Partition, None] = {}
         for partition in partitions:
             status = partition.status
-            changes[partition] = progress = partition.take_progress()
+            progress = partition.take_progress()
             if progress.needs_flush:
                 unsynced[partition] = None
             if progress.role_before is not None:
@@ -162,7 +161,6 @@ class Effects:
                 listener.on_watermarks(advanced)
         for partition in faulty:
             self._report_faults(partition)
-        return changes
 
     def detach(self, partition: Partition, error: ClusterError) -> None:
         """Retire a partition that leaves this node, and fail the requests that wait for it with `error`."""

@@ -241,13 +241,15 @@ class Replicas:
         is_elected = state.leader == self.node_id and state.partition_epoch > partition.partition_epoch
         if is_elected and partition.damage is not None and partition.damage.hides_batches:
             self.diverged_logs.save_behind_torn_tail(partition, state.leader_epoch)
+        old_role = partition.role
+        old_epoch = partition.leader_epoch
         partition.apply_state(state, self._clock.now())
-        progress = self.effects.perform(partition)
+        self.effects.perform(partition)
         if partition.mirror != old_mirror:
             self.effects.configured(partition)
-        if progress.role_before is not None:
+        if partition.role is not old_role or partition.leader_epoch != old_epoch:
             summary.add(
-                CHANGES[progress.role_before, partition.role],
+                CHANGES[old_role, partition.role],
                 "%s: %s in epoch %d, leader %s, in sync %s, log end %d, high watermark %d",
                 partition.tp, partition.role.name.lower(), partition.leader_epoch, partition.leader_id, list(partition.isr),
                 partition.log_end_offset, partition.high_watermark,

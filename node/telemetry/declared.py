@@ -1,8 +1,7 @@
 """The metrics of a node: name, kind, unit, meaning, and what Kafka calls it.
 
 `docs/reference/metrics.md` is generated from this table and from those of the features.
-A node does not start if it lacks one of these
-metrics, or has another one.
+A node does not start if it lacks one of these metrics, or has another one.
 """
 
 from ..features import FEATURES

@@ -127,7 +127,7 @@ class Log:
         self.config = config
         self.segment_bytes = segment_bytes_max(config)
         self.derived.apply_config(config)
-        self.rolls_at_ms = self.active.created_ms + roll_after_ms(self.active, config, self.directory)
+        self._update_roll_time()
 
     @property
     def size(self) -> int:
@@ -527,8 +527,11 @@ class Log:
     def _set_segments(self, segments: list[Segment]) -> None:
         self.segments = segments
         self.active = segments[-1]
-        self.rolls_at_ms = self.active.created_ms + roll_after_ms(self.active, self.config, self.directory)
+        self._update_roll_time()
         self._bases = [segment.base_offset for segment in segments]
+
+    def _update_roll_time(self) -> None:
+        self.rolls_at_ms = self.active.created_ms + roll_after_ms(self.active, self.config, self.directory)
 
     def _new_segment(self, base_offset: Offset, wall_ms: int) -> Segment:
         self.durable.on_names_changed()
