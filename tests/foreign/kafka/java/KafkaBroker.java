@@ -1,0 +1,32 @@
+package kafka.server;
+
+import java.time.Duration;
+import kafka.log.LogManager;
+import kafka.network.SocketServer;
+import org.apache.kafka.common.internals.Plugin;
+import org.apache.kafka.common.network.ListenerName;
+import org.apache.kafka.coordinator.group.GroupCoordinator;
+import org.apache.kafka.metadata.BrokerState;
+import org.apache.kafka.metadata.MetadataCache;
+import org.apache.kafka.server.authorizer.Authorizer;
+import scala.Option;
+
+/** Replaces Kafka's interface with the part that the stand-in has. A test that needs more fails with NoSuchMethodError. */
+public interface KafkaBroker {
+    void startup();
+    void shutdown();
+    void shutdown(Duration timeout);
+    void awaitShutdown();
+    boolean isShutdown();
+    BrokerState brokerState();
+    String clusterId();
+    KafkaConfig config();
+    int boundPort(ListenerName listener);
+    SocketServer socketServer();
+    MetadataCache metadataCache();
+    ReplicaManager replicaManager();
+    LogManager logManager();
+    KafkaApis dataPlaneRequestProcessor();
+    GroupCoordinator groupCoordinator();
+    Option<Plugin<Authorizer>> authorizerPlugin();
+}

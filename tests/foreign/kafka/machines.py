@@ -1,0 +1,40 @@
+"""Machines in memory that take the two roles of Kafka's servers."""
+
+import asyncio
+from collections.abc import Callable, Mapping
+
+from quorumlog.local.memory.loop import Process
+from quorumlog.local.memory.machine import Machine
+from quorumlog.local.memory.peers import MemoryPeers
+from quorumlog.local.memory.sockets import ReservedPort
+from quorumlog.node.kafka.connection import KafkaConnection
+from quorumlog.node.node import Node
+from quorumlog.node.tasks import Tasks
+from quorumlog.security.principal import Principal
+
+
+class Controller(Machine):
+    """The only voter. It does not register as a broker, because the tests count the brokers, and stop any number of them."""
+
+    async def _start_node(self, process: Process, tasks: Tasks) -> None:
+        peers = MemoryPeers(self.node_id, process, tasks, self._around.links, self._around.listening)
+        node = Node(self.config, self._open_host(peers), on_fatal=tasks.on_fatal)
+        node.session.start = lambda: None
+        await node.start()
+        peers.start()
+        self.node = node
+
+
+class Broker(Machine):
+    """A node that is no voter."""
+
+    principals: Mapping[str, str]  # by listener: what the test's plug-in for principals calls the clients
+
+    def _listen(self, port: ReservedPort, process: Process, make_protocol: Callable[[], KafkaConnection]) -> None:
+        def connection() -> asyncio.Protocol:
+            protocol = make_protocol()
+            if principal := self.principals.get(protocol.client.listener):
+                protocol.client.principal = Principal.parse(principal)
+            return protocol
+
+        super()._listen(port, process, connection)
