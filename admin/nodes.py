@@ -6,18 +6,20 @@ Two lists in the settings of all brokers take nodes out of service. The controll
 import time
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
+from typing import Any
 
 from quorumlog.wire import reports
 from quorumlog.wire.codes import ApiKey, ErrorCode
+from quorumlog.wire.log_levels import DURATION, ROOT, level_name
 
-from .configs import ALL_BROKERS, Change, Configs, Operation, state_in, values_of
+from .configs import ALL_BROKERS, Change, Configs, Kind, Operation, Resource, state_in, values_of
 from .connection import join_address
-from .errors import AdminError, Unsupported, checked, if_permitted
+from .errors import AdminError, NotFound, Unsupported, checked, if_permitted
 from .metadata import Broker
 from .topics import Topics
 from .transport import Node, Transport, in_parallel
 
-__all__ = ["Facts", "Nodes", "Service"]
+__all__ = ["Facts", "LogLevel", "Nodes", "Service"]
 
 DRAINED, DECOMMISSIONED = "quorumlog.drained.nodes", "quorumlog.decommissioned.nodes"
 PLACES, FACTS, PROBATIONS = reports.PLACES.name, reports.FACTS.name, reports.PROBATIONS.name
@@ -64,8 +66,17 @@ class Facts:
         ]
 
 
+@dataclass(frozen=True, slots=True)
+class LogLevel:
+    """The level of one of a node's loggers. `resets_in_s` is None unless this logger itself was changed."""
+
+    logger: str
+    level: str
+    resets_in_s: int | None = None
+
+
 class Nodes:
-    """Lists nodes, and drains, decommissions or unregisters them. Each method raises AdminError."""
+    """Lists nodes, changes their log levels, and drains, decommissions or unregisters them. Each method raises AdminError."""
 
     def __init__(self, transport: Transport, topics: Topics, configs: Configs) -> None:
         self._transport = transport
@@ -124,6 +135,48 @@ class Nodes:
         slow = state_in(values_of(settings), PROBATIONS) or {}
         return {int(node): evidence for node, evidence in slow.items()}
 
+    def log_levels(self, node: int) -> list[LogLevel]:
+        """Return the level of each logger of a node, beginning with `root`."""
+        levels = self._levels(node)
+        changed = self._log_report(node).get("changed", {})
+        return [
+            LogLevel(name, levels[name], changed.get(name, {}).get("resets_in_s"))
+            for name in sorted(levels, key=lambda name: name != ROOT)
+        ]
+
+    def set_log_level(self, node: int, level: str, *, logger: str = ROOT, duration_s: float | None = None) -> None:
+        """Change the level of a node's logger and of those below it, by default for 15 minutes, and at most for a day.
+
+        The levels are TRACE, DEBUG, INFO, WARN, ERROR and FATAL. With `Admin(needs_quorum=False)`, no controller is needed.
+        """
+        self._levels(node)
+        duration = {} if duration_s is None else {DURATION: str(round(duration_s * 1000))}
+        self._configs.alter_all({_loggers_of(node): {logger: level_name(level)} | duration})
+
+    def reset_log_levels(self, node: int, *, logger: str | None = None) -> None:
+        """End the changes of a node's log levels now: that of one logger, or all."""
+        self._levels(node)
+        report = self._log_report(node)
+        if not report and logger in (None, ROOT):
+            raise Unsupported(f"node {node} does not report its configured log level: set the level that you want")
+        names = report["changed"] if logger is None else [logger]
+        self._configs.alter_all({_loggers_of(node): {name: report["configured"] if name == ROOT else None for name in names}})
+
+    def _levels(self, node: int) -> dict[str, str]:
+        """Return the levels of a node by logger. Raises AdminError if it is unknown, or too old to change them."""
+        registered = self.all()  # also learns the addresses of fenced nodes, which the metadata leave out
+        if node not in registered:
+            raise NotFound(f"there is no node {node}; the nodes are {', '.join(map(str, registered))}")
+        try:
+            return values_of(self._configs.describe(_loggers_of(node)))
+        except AdminError as error:
+            if error.code is ErrorCode.invalid_request and "resource type" in str(error):
+                raise Unsupported(f"node {node} has an older version: set log_level in its settings, and restart it") from None
+            raise
+
+    def _log_report(self, node: int) -> dict[str, Any]:
+        return self._configs.state(ALL_BROKERS, reports.LOG_LEVELS.name, node=node) or {}
+
     def drain(self, node: int, *, validate_only: bool = False) -> None:
         """Let the controller move the leaderships of a node to others."""
         self._configs.alter(ALL_BROKERS, [Change(DRAINED, Operation.APPEND, str(node))], validate_only=validate_only)
@@ -142,3 +195,7 @@ class Nodes:
             lambda: checked(self._transport.send(ApiKey.UNREGISTER_BROKER, {"broker_id": node}), f"node {node}"),
             ErrorCode.broker_id_not_registered,
         )
+
+
+def _loggers_of(node: int) -> Resource:
+    return Resource(Kind.BROKER_LOGGER, str(node))

@@ -9,10 +9,13 @@ from quorumlog.admin import Admin, evacuation
 from quorumlog.admin.diagnosis.state import read_state
 from quorumlog.admin.json_values import plain
 from quorumlog.admin.nodes import Facts, Service
+from quorumlog.admin.settings.servers import Servers
 from quorumlog.admin.wording import counted, join_limited
 from quorumlog.cli.aliases import AliasedGroup
 from quorumlog.cli.options import (
+    admin_of,
     admin_option,
+    bootstrap_option,
     confirm,
     confirm_action,
     confirm_removal,
@@ -23,6 +26,7 @@ from quorumlog.cli.options import (
 )
 from quorumlog.cli.output import output_option, print_rows, watch_option
 from quorumlog.cli.progress import TERMINAL, notify
+from quorumlog.cli.seconds import Seconds
 from quorumlog.cli.stopping import has_own_timeout
 
 COLUMNS = ("id", "address", "host", "rack", "version", "state", "service", "leads", "replicas", "in_sync")
@@ -67,6 +71,50 @@ def list_nodes(admin: Admin, output: str) -> None:
         for warning in node_facts.warnings(node.id, now):
             notify(f"warning: {warning}")
     print_rows(rows, output, columns=[name for name in COLUMNS if name not in OPTIONAL or any(row[name] for row in rows)])
+
+
+@nodes.command("log-level")
+@node_argument
+@click.argument("level", required=False)
+@click.option("--logger", metavar="NAME", help="Only this logger and those below it, such as quorumlog.node.replication.")
+@click.option("--for", "duration_s", type=Seconds(min=1, max=86_400), help="Time until the level returns. The default is 15m.")
+@click.option("--reset", is_flag=True, help="End the changes now.")
+@click.option("--all", "shows_all", is_flag=True, help="Also list the loggers that inherit their level.")
+@bootstrap_option
+@output_option
+def log_level(
+    node_id: int,
+    level: str | None,
+    logger: str | None,
+    duration_s: float | None,
+    reset: bool,
+    shows_all: bool,
+    bootstrap_servers: Servers,
+    output: str,
+) -> None:
+    """Show the log levels of a running node, or change them for a limited time.
+
+    LEVEL is trace, debug, info, warn, error or fatal. At debug, a node also logs requests with their errors, and changes of the
+    metadata. The command needs no controller. A restart of the node ends all changes.
+
+    \b
+    quorumlog nodes log-level 2 debug --for 5m
+    quorumlog nodes log-level 2 --reset
+    """
+    if level is not None and reset:
+        raise click.UsageError("give either a LEVEL or --reset")
+    if level is None and duration_s is not None:
+        raise click.UsageError("--for needs a LEVEL")
+    admin = admin_of(bootstrap_servers, needs_quorum=False)
+    if level is not None:
+        admin.nodes.set_log_level(node_id, level, logger=logger or "root", duration_s=duration_s)
+    elif reset:
+        admin.nodes.reset_log_levels(node_id, logger=logger)
+    levels = admin.nodes.log_levels(node_id)
+    if logger is not None and all(entry.logger != logger for entry in levels):
+        raise click.UsageError(f"node {node_id} has no logger {logger!r}; --all lists them")
+    shown = [entry for entry in levels if shows_all or entry.logger in ("root", logger) or entry.resets_in_s is not None]
+    print_rows([plain(entry) for entry in shown], output, columns=("logger", "level", "resets_in_s"))
 
 
 @nodes.command()

@@ -79,6 +79,7 @@ from .kafka.throttling import Throttling
 from .kafka.topic_descriptions import TopicDescriptions
 from .leading.forwarding import Forwarder
 from .leading.leading import Leading
+from .log_levels import LogLevels
 from .machine import Host
 from .peers.levelled import LevelledPeers
 from .refresh_hints.sender import HintSender
@@ -99,7 +100,7 @@ from .replication.schedule import ChangedPartitions
 from .replication.scrubber import Scrubber
 from .replication.slow_nodes import SlowNodes
 from .replication.write_back import WriteBack
-from .reports.core import CoreReports
+from .reports.core import CoreReports, log_levels_reporter
 from .tasks import Tasks, background_task
 
 if TYPE_CHECKING:
@@ -138,6 +139,7 @@ class Node:
         self._loop = asyncio.get_running_loop()
         self._tasks = Tasks(on_fatal)
         self._incarnation_id = host.new_uuid()
+        self.log_levels = LogLevels(config.log_level)
         self.cluster = ClusterView(config.cluster_id)
         self.peers = LevelledPeers(host.peers, lambda: self.cluster.image.level)
         self.failure_detector = FailureDetector(self.cluster, self.peers)
@@ -208,6 +210,7 @@ class Node:
         self.services = self._make_services()
         self.cluster.subscribe(self.services.authorizer.on_image)
         self.dispatcher = Dispatcher(self.services, audited(API_TABLE, self.audit))
+        self.log_levels.subscribe(self.dispatcher.on_log_levels)
         self.kafka = KafkaListeners(config, self.dispatcher, self.clients, self.services.authenticator, on_fatal=on_fatal)
         self.cluster.subscribe(self.kafka.on_image)
         self.hint_sender = HintSender(config.node_id, self.cluster, self.peers, self.clients, self.dispatcher, self._tasks)
@@ -417,12 +420,18 @@ class Node:
             new_uuid=host.new_uuid,
             throttling=self.throttling,
             audit=self.audit,
+            log_levels=self.log_levels,
             large_requests=LargeRequests(workers["large requests"], host.clock.now),
             space=self.space,
             cold_reads=self._cold_reads,
             delays=self.features.delays,
             shares=self.features.shares,
-            reporters=[*core.reporters(), self._make_cuts(transactions).reporter(), *self.features.reporters()],
+            reporters=[
+                *core.reporters(),
+                log_levels_reporter(self.log_levels),
+                self._make_cuts(transactions).reporter(),
+                *self.features.reporters(),
+            ],
             topic_descriptions=TopicDescriptions(),
             client_metrics=ClientMetrics(),
             producer_ids=producer_ids,
@@ -530,6 +539,7 @@ class Node:
         await self.features.prepare_stop()
         await self._hand_over()
         await self.kafka.close()
+        self.log_levels.close()
         await self.features.stop()
         await self.range_repairs.close()
         for worker in self._workers.values():

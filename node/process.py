@@ -47,7 +47,7 @@ from .node import Node
 from .storage.opening import EXIT_REFUSED, open_storage, rebuild_advice
 from .storage.remains import has_lost_identity
 from .tasks import Tasks, background_task
-from .telemetry.logs import set_up_logging
+from .telemetry.logs import apply_log_levels, set_up_logging
 from .telemetry.observed import Sources
 from .telemetry.telemetry import Telemetry
 
@@ -118,6 +118,7 @@ async def _serve(
     try:
         await second_node.check()
         node = Node(config, _make_host(disk, store, peers, objects), on_fatal=_stop_at_once)
+        node.log_levels.subscribe(apply_log_levels)
         second_node.serve(peers, node.cluster)
         ignored_rules = IgnoredRules(config, store, identity.generation)
         is_open = asyncio.Event()

@@ -17,6 +17,7 @@ from typing import Any
 from uuid import UUID
 
 from quorumlog.wire.errors import ErrorCode
+from quorumlog.wire.log_levels import LEVELS
 from quorumlog.wire.message import Struct
 
 ROUND_S = 10.0
@@ -101,7 +102,8 @@ class AuditTrail:
 def redact_request(message: Struct, known_settings: frozenset[str]) -> Any:
     """Convert a request to JSON-compatible values for the audit log, without secrets.
 
-    Bytes are omitted, and the values of unknown settings are hidden. Long strings and lists are truncated.
+    Bytes are omitted, and the values of unknown settings are hidden unless they are log levels.
+    Long strings and lists are truncated.
     """
     return _redact(message, known_settings, iter(range(VALUES_MAX)))
 
@@ -117,7 +119,11 @@ def _redact(value: Any, known_settings: frozenset[str], budget: Iterator[int]) -
         case Struct():
             names: tuple[str, ...] = value.__slots__
             fields = {name: getattr(value, name) for name in names if name not in NOT_SHOWN}
-            if isinstance(fields.get("value"), str) and fields.get("name") not in known_settings:
+            if (
+                isinstance(fields.get("value"), str)
+                and fields.get("name") not in known_settings
+                and fields["value"] not in LEVELS
+            ):
                 fields["value"] = "(hidden)"
             is_shown = {
                 name: field_value not in (None, "", ()) and not isinstance(field_value, bytes)

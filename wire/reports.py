@@ -216,6 +216,16 @@ class NodeReport(TypedDict):
     http: Http
 
 
+class ChangedLogLevel(TypedDict):
+    level: str
+    resets_in_s: int
+
+
+class LogLevelsReport(TypedDict):
+    configured: str  # the level to which the root logger returns
+    changed: dict[str, ChangedLogLevel]  # by logger
+
+
 class SetAside(TypedDict):
     """Records that a node has moved to a directory under `stray/`, although they were or may have been committed."""
 
@@ -255,6 +265,7 @@ class DiskActivityReport:
 
 STORE = ReportName[ObjectStoreReport]("quorumlog.remote.store")
 FACTS = ReportName[NodeReport]("quorumlog.node.facts")
+LOG_LEVELS = ReportName[LogLevelsReport]("quorumlog.node.log.levels")
 PLACES = ReportName[dict[str, NodeLocation]]("quorumlog.node.places")  # by node id
 CLOCK = ReportName[dict[str, int]]("quorumlog.node.clock")  # "ahead_ms" of the other nodes' clocks; absent unless they disagree
 # "led": the number of damaged partitions that the node leads; "diverged": of the logs with committed records under stray/

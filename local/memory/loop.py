@@ -7,7 +7,7 @@ kernel of a machine: sockets, links, and the calls of the test.
 import asyncio
 import selectors
 from collections import deque
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from contextvars import Context, ContextVar, copy_context
 from typing import Any, TypeVar, TypeVarTuple
@@ -32,6 +32,7 @@ class Process:
 
     def __init__(self, write_log: Callable[[str], None]) -> None:
         self.write_log = write_log
+        self.log_thresholds: Mapping[str, int] = {}  # by logger; empty until the node is assembled
         self.is_paused = False
         self.is_dead = False
         self.deferred_callbacks: deque[_Callback] = deque()  # became due during a pause

@@ -26,7 +26,7 @@ from quorumlog.wire.ids import NodeId
 from ..layout import HOST, LocalClusterError
 from .injection import Injection, Injector
 from .links import Links
-from .logs import FORMAT
+from .logs import FORMAT, apply_log_levels
 from .loop import Process
 from .objects import MemoryObjects
 from .peers import MemoryPeers
@@ -165,6 +165,7 @@ class Machine:
             return
         peers = MemoryPeers(self.node_id, process, tasks, self._around.links, self._around.listening)
         node = Node(self.config, self._open_host(peers), on_fatal=tasks.on_fatal)
+        node.log_levels.subscribe(partial(apply_log_levels, process))
         injector = Injector(self.node_id, self._around.injections, self._close_after)
         for api_key in API_TABLE:
             node.dispatcher.wrap_api(api_key, injector.wrap_api)

@@ -47,6 +47,7 @@ class SettingSource(IntEnum):
     ALL_BROKERS = 3
     STATIC = 4
     DEFAULT = 5
+    LOGGER = 6
     CLIENT_METRICS = 7
     GROUP = 8
 

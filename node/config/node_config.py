@@ -54,7 +54,11 @@ class NodeConfig(ShareSettings):
     host: str = setting(
         "Name of the machine, if several nodes run on it. The replicas of a partition are distributed over the machines.", ""
     )
-    log_level: str = setting("Lowest severity that is logged.", "info", choices=("debug", "info", "warning", "error"))
+    log_level: str = setting(
+        "Lowest severity that is logged. `quorumlog nodes log-level ID LEVEL` changes it for a limited time.",
+        "info",
+        choices=("debug", "info", "warning", "error"),
+    )
     log_format: str = setting("Format of log lines.", "text", choices=("text", "json"))
     otlp_endpoint: str = setting(
         "URL of an OpenTelemetry collector to which the node sends its metrics (OTLP over gRPC), for example "

@@ -5,6 +5,8 @@ event loop, in order.
 """
 
 import asyncio
+import logging
+from collections import Counter
 from collections.abc import Callable
 
 from quorumlog.metadata.events import EventHistory
@@ -13,6 +15,8 @@ from quorumlog.metadata.records import Record
 from quorumlog.wire.ids import NodeId, Term
 
 from ..tasks import wait_at_most
+
+logger = logging.getLogger(__name__)
 
 Subscriber = Callable[[Image, Image, tuple[Record, ...] | None], None]
 
@@ -36,6 +40,9 @@ class ClusterView:
         """Make `image` the node's current image, and notify subscribers and waiting tasks."""
         old = self.image
         self.image = image
+        if records and logger.isEnabledFor(logging.DEBUG):  # only the types: records can contain secrets
+            counts = Counter(type(record).__name__ for record in records)
+            logger.debug("metadata entry %d: %s", image.index, ", ".join(f"{count} {kind}" for kind, count in counts.items()))
         self.history.on_image(old, image, records)
         for subscriber in self._subscribers:
             subscriber(old, image, records)

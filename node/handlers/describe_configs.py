@@ -26,6 +26,7 @@ from ..kafka.services import Services
 from ..leading.reports import ReportRequest, read_reports
 from .shared.config_resources import (
     BROKER,
+    BROKER_LOGGER,
     CLIENT_METRICS,
     GROUP,
     KINDS,
@@ -35,6 +36,7 @@ from .shared.config_resources import (
     TOPIC,
     not_configurable_error,
 )
+from .shared.loggers import describe_loggers
 from .shared.subscriptions import describe_subscription
 from .shared.tenants import tenant_entries
 
@@ -65,7 +67,8 @@ async def _answer(
     question = ReportRequest(call.client, services.authorizer, resource.resource_name)
     try:
         entries = _describe(services, call.client, resource)
-        entries += await read_reports(services.reporters, KINDS[resource.resource_type], keys, question)
+        if resource.resource_type in KINDS:
+            entries += await read_reports(services.reporters, KINDS[resource.resource_type], keys, question)
     except ClusterError as error:
         return answer | {"error_code": error.code, "error_message": error.message, "configs": []}
     return answer | {"configs": [_entry(call, entry) for entry in entries]}
@@ -89,6 +92,8 @@ def _describe(services: Services, client: Client, resource: requests.DescribeCon
                 ErrorCode.invalid_request, f"broker {name!r} was requested from broker {node_id}: send the request to that one"
             )
         return describe_broker_config(image, int(name) if name else None, defaults, names=names)
+    if resource.resource_type == BROKER_LOGGER:
+        return describe_loggers(services, name, names)
     if resource.resource_type == GROUP:
         if not name:
             raise ClusterError(ErrorCode.invalid_request, "the settings of a group without a name")

@@ -37,11 +37,11 @@ def handle_list_config_resources(
 def _names(image: Image, kind: int) -> Iterable[str]:
     """Return the sorted names of the configurable resources of one type.
 
-    Groups are listed only if they have settings of their own. There are no broker loggers.
+    Groups are listed only if they have settings of their own.
     """
     if kind == TOPIC:
         return sorted(image.topics)
-    if kind == BROKER:
+    if kind in (BROKER, BROKER_LOGGER):
         return [str(node) for node, broker in sorted(image.brokers.items()) if not broker.fenced]
     if kind == CLIENT_METRICS:
         return sorted(image.client_metrics_configs)

@@ -4,6 +4,7 @@ The handlers are listed in `node/api_table.py`, and ApiVersions offers only thos
 """
 
 import asyncio
+import logging
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import replace
 from functools import partial
@@ -17,10 +18,12 @@ from quorumlog.wire.codec import decode_request, encode_response
 from quorumlog.wire.cursor import TooManyItems
 from quorumlog.wire.headers import RequestHeader, encode_response_header, read_request_header
 
+from ..log_levels import REQUESTS, Thresholds, threshold_of
 from .api import AnyApi, BadRequest, Call
 from .authorization import AuthorizedRequest, check, with_refusals
 from .large_requests import ITEMS_MAX, STRUCTS_AT_ONCE_MAX
 from .refusals import refusal_of_large
+from .request_log import RequestLog
 from .request_parts import join, split_message
 from .services import Services
 
@@ -38,11 +41,17 @@ class Dispatcher:
         self._throttling = services.throttling
         self._large = services.large_requests
         self._table = table
+        self._request_log: RequestLog | None = None
         self.requests: dict[str, int] = dict.fromkeys(sorted(api.name for api in table.values()), 0)
 
     def wrap_api(self, api_key: int, wrap: Callable[[AnyApi], AnyApi]) -> None:
         """Replace the entry of one API in the dispatch table by `wrap(entry)`."""
         self._table = self._table | {api_key: wrap(self._table[api_key])}
+
+    def on_log_levels(self, thresholds: Thresholds) -> None:
+        """Start or stop logging the requests."""
+        threshold = threshold_of(REQUESTS, thresholds)
+        self._request_log = RequestLog(threshold, self._services.clock.now) if threshold <= logging.DEBUG else None
 
     def dispatch(self, frame: memoryview, client: Client) -> "EncodedResponse | Awaitable[EncodedResponse]":
         """Decode and handle the request in `frame`, and return its response, or an awaitable of it if that must wait.
@@ -66,6 +75,8 @@ class Dispatcher:
             result = self._throttling.handle(api.key, call, len(frame), partial(self._handle_permitted, api, call))
         else:
             result = self._handle_permitted(api, call)
+        if self._request_log is not None:
+            result = self._request_log.observe(api, call, len(frame), result)
         return self._finish(api, header, result) if isinstance(result, AWAITABLE) else self._respond(api, header, result)
 
     def _handle_permitted(self, api: AnyApi, call: Call[Any]) -> Any:
@@ -106,6 +117,8 @@ class Dispatcher:
             else:
                 call = Call(header.api_version, message, header.client_id, client)
                 body = await self._throttling.handle(api.key, call, len(frame), partial(self._handle_large, api, call))
+                if self._request_log is not None:
+                    self._request_log.observe(api, call, len(frame), body)
             return await self._large.run(lambda: _encoded(api, header, body))
 
     async def _handle_large(self, api: AnyApi, call: Call[Any]) -> Any:

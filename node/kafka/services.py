@@ -26,6 +26,7 @@ from ..features.delays.feature import DelayedRecords
 from ..features.shares.feature import ShareGroupService
 from ..leading.reports import Reporter
 from ..leading.write import Writes
+from ..log_levels import LogLevels
 from ..replication.cold_reads import ColdReads
 from ..replication.disk_space import DiskSpace
 from ..replication.range_repairs import RangeRepairs
@@ -52,6 +53,7 @@ class Basics:
     authorizer: Authorizer
     throttling: Throttling
     large_requests: LargeRequests
+    log_levels: LogLevels
 
     @property
     def image(self) -> Image:

@@ -18,6 +18,7 @@ from ..controller.client import ControllerClient
 from ..kafka.tls.certificates import certificate_files, read_expiries
 from ..leading.leading import Leading
 from ..leading.reports import Object, Reporter, ReportRequest
+from ..log_levels import LogLevels
 from ..replication.disk_activity import DiskActivity
 from ..replication.range_repairs import RangeRepairs
 from ..replication.scrubber import Scrubber
@@ -162,6 +163,10 @@ class CoreReports:
     async def _balance(self, _question: ReportRequest) -> Object:
         """Request the report on the cluster's balance from the controller. Raises ClusterError if no controller responds."""
         return asdict(await self._controller.request(DescribeBalance(), timeout_s=BALANCE_TIMEOUT_S))
+
+
+def log_levels_reporter(levels: LogLevels) -> Reporter:
+    return Reporter(reports.LOG_LEVELS, ResourceKind.BROKER, lambda _: levels.report())
 
 
 def _first_half(state: Object) -> Object:

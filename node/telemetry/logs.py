@@ -12,8 +12,10 @@ from datetime import datetime
 from typing import Any
 
 from quorumlog.wire.ids import LeaderEpoch, NodeId, TopicPartition
+from quorumlog.wire.log_levels import LEVELS, level_name
 
 from ..config import NodeConfig
+from ..log_levels import PACKAGES, TOP, Thresholds
 
 
 def set_up_logging(config: NodeConfig) -> None:
@@ -22,7 +24,19 @@ def set_up_logging(config: NodeConfig) -> None:
         handler.setFormatter(JsonFormatter(config.node_id))
     else:
         handler.setFormatter(TextFormatter(f"%(asctime)s %(levelname)-7s node {config.node_id} %(name)s: %(message)s"))
-    logging.basicConfig(level=config.log_level.upper(), handlers=[handler], force=True)
+    threshold = LEVELS[level_name(config.log_level)]
+    logging.basicConfig(level=max(threshold, logging.INFO), handlers=[handler], force=True)  # libraries log secrets at DEBUG
+    if threshold < logging.INFO:
+        logging.getLogger(TOP).setLevel(threshold)
+
+
+def apply_log_levels(thresholds: Thresholds) -> None:
+    """Set the levels of quorumlog's loggers, in a process that runs only one node."""
+    loaded = [name for name in list(logging.root.manager.loggerDict) if name.startswith(PACKAGES)]
+    for name in (*thresholds, *loaded):
+        threshold = thresholds.get(name, logging.NOTSET)
+        if logging.getLogger(name).level != threshold:
+            logging.getLogger(name).setLevel(threshold)
 
 
 def add_epochs_to_logs(epoch_of: Callable[[TopicPartition], LeaderEpoch | None]) -> None:

@@ -21,6 +21,7 @@ from quorumlog.security.audit import TEXT_MAX, AuditTrail, errors_in, redact_req
 from quorumlog.security.client import Client
 from quorumlog.wire.acls import Operation, ResourceType
 from quorumlog.wire.ids import NodeId
+from quorumlog.wire.log_levels import DURATION
 
 from ...config import ConfigError, NodeConfig
 from .topic import AuditTopic
@@ -30,7 +31,7 @@ logger = logging.getLogger(__name__)
 WRITE_S = 0.5
 CLOSE_TIMEOUT_S = 5.0
 FIRST_USE = "create_topic_on_first_use"
-KNOWN_SETTINGS = frozenset({*TOPIC_SETTINGS, *BROKER_SETTINGS, *GROUP_SETTINGS, *CLIENT_METRICS_SETTINGS})
+KNOWN_SETTINGS = frozenset({*TOPIC_SETTINGS, *BROKER_SETTINGS, *GROUP_SETTINGS, *CLIENT_METRICS_SETTINGS, DURATION})
 
 
 def open_audit(config: NodeConfig, clock: Clock, make_worker: Callable[[str], Worker], topic: AuditTopic) -> "Audit":

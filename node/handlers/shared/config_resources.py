@@ -39,10 +39,11 @@ Resource = TypeVar("Resource", requests.AlterConfigsResource, requests.Increment
 
 def not_configurable_error(resource_type: int) -> ClusterError:
     """Return the INVALID_REQUEST error for a resource type that cannot be configured."""
-    type_labels = {BROKER_LOGGER: " (broker loggers)"}
+    if resource_type == BROKER_LOGGER:
+        return ClusterError(ErrorCode.invalid_request, "broker loggers can be changed only with IncrementalAlterConfigs")
     return ClusterError(
         ErrorCode.invalid_request,
-        f"resource type {resource_type}{type_labels.get(resource_type, '')}; "
+        f"resource type {resource_type}; "
         f"topics ({TOPIC}), brokers ({BROKER}), client metrics ({CLIENT_METRICS}) and groups ({GROUP}) have settings",
     )
 
