@@ -15,9 +15,7 @@ ROLES: Mapping[str, Mapping[ResourceType, Operation]] = {  # READ and WRITE incl
     "producer": {ResourceType.TOPIC: Operation.WRITE, ResourceType.TRANSACTIONAL_ID: Operation.WRITE},
     "consumer": {ResourceType.TOPIC: Operation.READ, ResourceType.GROUP: Operation.READ},
 }
-NOT_ENFORCED = (
-    "the cluster does not enforce ACLs. At its next start, each node needs a listener that authenticates, or authorization=none"
-)
+NOT_ENFORCED = "the cluster does not enforce ACLs. For that, each node needs a listener that authenticates, or authorization=acl"
 
 
 def principal(text: str) -> str:

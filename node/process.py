@@ -121,6 +121,7 @@ async def _serve(
         node.log_levels.subscribe(apply_log_levels)
         second_node.serve(peers, node.cluster)
         ignored_rules = IgnoredRules(config, store, identity.generation)
+        ignored_rules.serve(node.peers)
         is_open = asyncio.Event()
         node.cluster.subscribe(ignored_rules.on_image)
         schema_routes = _make_schema_routes(node, is_open)
@@ -148,7 +149,10 @@ async def _serve(
         refusal = None
         async with background_task(second_node.watch(_exit_refused), "check the node id"):
             is_registered = await _first_of(node.registered(), stop.wait())
-        if is_registered and (refusal := ignored_rules.check(node.cluster.image)) is None:
+        if is_registered:
+            others = await ignored_rules.request_openness(node.peers, node.cluster.image)
+            refusal = ignored_rules.check(node.cluster.image, others)
+        if is_registered and refusal is None:
             await _open_to_clients(config, node, certificates)
             is_open.set()
             await stop.wait()

@@ -106,19 +106,29 @@ class VoterAddresses(_message.Message):
     voters: _containers.RepeatedCompositeFieldContainer[VoterAddresses.Voter]
     def __init__(self, voters: _Optional[_Iterable[_Union[VoterAddresses.Voter, _Mapping]]] = ...) -> None: ...
 
+class Openness(_message.Message):
+    __slots__ = ("is_open", "is_secured")
+    IS_OPEN_FIELD_NUMBER: _ClassVar[int]
+    IS_SECURED_FIELD_NUMBER: _ClassVar[int]
+    is_open: bool
+    is_secured: bool
+    def __init__(self, is_open: _Optional[bool] = ..., is_secured: _Optional[bool] = ...) -> None: ...
+
 class QuorumState(_message.Message):
     __slots__ = ("leader", "term", "commit_index", "members")
     class Member(_message.Message):
-        __slots__ = ("node_id", "last_index", "storage_id", "is_voter")
+        __slots__ = ("node_id", "last_index", "storage_id", "is_voter", "silent_ms")
         NODE_ID_FIELD_NUMBER: _ClassVar[int]
         LAST_INDEX_FIELD_NUMBER: _ClassVar[int]
         STORAGE_ID_FIELD_NUMBER: _ClassVar[int]
         IS_VOTER_FIELD_NUMBER: _ClassVar[int]
+        SILENT_MS_FIELD_NUMBER: _ClassVar[int]
         node_id: int
         last_index: int
         storage_id: bytes
         is_voter: bool
-        def __init__(self, node_id: _Optional[int] = ..., last_index: _Optional[int] = ..., storage_id: _Optional[bytes] = ..., is_voter: _Optional[bool] = ...) -> None: ...
+        silent_ms: int
+        def __init__(self, node_id: _Optional[int] = ..., last_index: _Optional[int] = ..., storage_id: _Optional[bytes] = ..., is_voter: _Optional[bool] = ..., silent_ms: _Optional[int] = ...) -> None: ...
     LEADER_FIELD_NUMBER: _ClassVar[int]
     TERM_FIELD_NUMBER: _ClassVar[int]
     COMMIT_INDEX_FIELD_NUMBER: _ClassVar[int]

@@ -7,7 +7,7 @@ import threading
 import uuid
 from collections.abc import Callable, Coroutine, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, TypeVar
 
 from quorumlog.host.ports import PeerGone, StorageError
@@ -226,9 +226,12 @@ class Machines:
         given = {name: value.replace("{node_id}", str(node_id)) for name, value in settings.items()}
         defaults = {"cluster_id": self._cluster_id, "allow_anonymous_network_access": "true"}
         try:
-            return load_config(environment={}, overrides=defaults | given | own)
+            config = load_config(environment={}, overrides=defaults | given | own)
         except ConfigError as error:
             raise LocalClusterError(str(error)) from None
+        if config.is_open_by_default and "authorization" not in given:
+            return replace(config, authorization="none")  # tests may create ACLs, as on node processes
+        return config
 
     def _sees_all(self, machine: Machine) -> bool:
         """Return whether the node is ready, and would give a client the current addresses of all nodes."""

@@ -82,8 +82,9 @@ class AccessSettings(OAuthSettings):
     )
 
     authorization: str = setting(
-        "Whether clients need permission by ACLs. `auto`: if a listener authenticates its clients; if none does, a cluster that "
-        "has users or ACLs refuses the node. `none`: every client may do everything.",
+        "Whether clients need permission by ACLs. `auto`: if a listener authenticates its clients; if none does, Kafka clients "
+        "cannot create ACLs, and a secured cluster refuses the node. `none`: every client may do everything, and ACLs can be "
+        "prepared.",
         "auto",
         choices=("auto", "acl", "none"),
     )
@@ -190,6 +191,11 @@ class AccessSettings(OAuthSettings):
             super_users=frozenset(map(str, super_users)),
             allow_without_acl=self.allow_everyone_if_no_acl_found,
         )
+
+    @property
+    def is_open_by_default(self) -> bool:
+        """Whether the node checks no permissions although `authorization=none` was not chosen."""
+        return self.authorization == "auto" and not self.authenticates_clients
 
     @property
     def kafka_address(self) -> Address:

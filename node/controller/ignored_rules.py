@@ -3,24 +3,37 @@
 One node without authentication opens the whole cluster, and a lost setting is enough for that. Only the metadata say whether
 there are users, so the node decides when it has registered, before it serves any client.
 
-An earlier version allowed such a node. One that ran that way gets a warning, and one that was secured is refused. The earlier
+Any client of an open cluster can create a user, and that must not keep the cluster from starting. So a node only warns if it was
+open in the same way at its last start, unless another node is secured. A node with a new disk follows the other nodes.
+
+    b"access/started-open" -> b"yes" or b"no"
+
+An earlier version allowed every such node. One that ran that way gets a warning, and one that was secured is refused. That
 version did not record which it was, so the first start concludes it from what is there, and keeps the result:
 
     b"access/ran-open" -> b"yes" or b"no"    only on a data directory of an earlier version
 """
 
+import asyncio
 import logging
+from collections.abc import Sequence
 
-from quorumlog.host.ports import KVStore, WriteBatch
+from quorumlog.host.ports import KVStore, PeerGone, Peers, WriteBatch
 from quorumlog.metadata.image import Broker, Image
 from quorumlog.metadata.records import Record
+from quorumlog.proto import peers_pb2 as pb
+from quorumlog.wire.ids import NodeId
 
 from ..config import NodeConfig, SecurityProtocol
+from ..peers.parsing import parsed
 from .first_users import first_users
 
 logger = logging.getLogger(__name__)
 
 KEY = b"access/ran-open"
+LAST_START_KEY = b"access/started-open"
+METHOD = "DescribeOpenness"
+TIMEOUT_S = 3.0
 YES, NO = b"yes", b"no"
 REFUSED_SINCE = 3  # the generation of data directories (raft/identity.py)
 PROBLEM = "the cluster has users or ACLs, but no listener of this node authenticates its clients, so anybody could do everything"
@@ -43,13 +56,36 @@ class IgnoredRules:
         self._config = config
         self._store = store
         self._is_old = generation < REFUSED_SINCE
-        self._would_ignore = config.authorization == "auto" and not config.authenticates_clients
+        self._would_ignore = config.is_open_by_default
+        self._is_secured = config.authenticates_clients or config.access_policy.is_enforced
         self._registrations: list[Broker] = []  # the last two processes of this node
         self._is_checked = False
-        self._is_tolerated = False  # it ran that way with an earlier version
         self.warning: str | None = None  # for /readyz
-        if self._is_old and (config.authenticates_clients or config.access_policy.is_enforced):
-            self._remember(NO)
+        if self._is_old and self._is_secured:
+            self._remember(KEY, NO)
+        if not self._would_ignore:
+            self._remember(LAST_START_KEY, NO)
+
+    def serve(self, peers: Peers) -> None:
+        """Respond to the checks of other nodes."""
+
+        async def respond(_source: NodeId, _request: bytes) -> bytes:
+            return pb.Openness(is_open=self._store.get(LAST_START_KEY) == YES, is_secured=self._is_secured).SerializeToString()
+
+        peers.serve_call(METHOD, respond)
+
+    async def request_openness(self, peers: Peers, image: Image) -> list[pb.Openness]:
+        """Return whether each other node is open or secured, if `check` needs that. A silent or older node is neither."""
+
+        async def request(node_id: NodeId) -> pb.Openness:
+            try:
+                return parsed(pb.Openness, await peers.call(node_id, METHOD, b"", TIMEOUT_S))
+            except PeerGone:
+                return pb.Openness()
+
+        if not (self._would_ignore and _has_rules(image)):
+            return []
+        return await asyncio.gather(*(request(node_id) for node_id in sorted(image.brokers) if node_id != self._config.node_id))
 
     def on_image(self, _old: Image, image: Image, _records: tuple[Record, ...] | None) -> None:
         if self._is_checked:
@@ -62,18 +98,28 @@ class IgnoredRules:
             ]
             self._registrations = [*earlier[-1:], own_registration]
 
-    def check(self, image: Image) -> str | None:
+    def check(self, image: Image, others: Sequence[pb.Openness] = ()) -> str | None:
         """Return the reason why the node must not serve clients, or None. `image` is the first one that is current."""
         if self._is_old and self._store.get(KEY) is None:
-            self._remember(YES if not _has_rules(image) or self._ran_open() else NO)
-        self._is_tolerated = self._store.get(KEY) == YES
-        if self._would_ignore and _has_rules(image) and not self._is_tolerated:
-            return f"{PROBLEM}: {REMEDY}"
+            self._remember(KEY, YES if not _has_rules(image) or self._ran_open() else NO)
+        if self._would_ignore:
+            if _has_rules(image) and self._store.get(KEY) != YES and not self._is_cluster_open(others):
+                if any(other.is_secured for other in others):  # the next start may not reach that node
+                    self._remember(LAST_START_KEY, NO)
+                return f"{PROBLEM}: {REMEDY}"
+            self._remember(LAST_START_KEY, YES)
         if self._config.needs_passwords and not image.access.credentials:
             logger.warning(NO_USERS)
         self._is_checked = True
         self._warn(image)
         return None
+
+    def _is_cluster_open(self, others: Sequence[pb.Openness]) -> bool:
+        """Return whether the cluster was open before this start, so that this node exposes nothing."""
+        if any(other.is_secured for other in others):
+            return False
+        last_start = self._store.get(LAST_START_KEY)
+        return any(other.is_open for other in others) if last_start is None else last_start == YES
 
     def _ran_open(self) -> bool:
         """Infer whether this node ran without authentication under the earlier version.
@@ -94,16 +140,13 @@ class IgnoredRules:
         if not (self._would_ignore and _has_rules(image)):
             self.warning = None
         elif self.warning is None:
-            outlook = (
-                "It starts only because it ran so with an earlier version" if self._is_tolerated else "Its next start is refused"
-            )
-            self.warning = f"{PROBLEM}: {REMEDY}. {outlook}"
+            self.warning = f"{PROBLEM}: {REMEDY}"
             logger.warning("UNSAFE SETTING: %s", self.warning)
 
-    def _remember(self, value: bytes) -> None:
-        if self._store.get(KEY) != value:
+    def _remember(self, key: bytes, value: bytes) -> None:
+        if self._store.get(key) != value:
             batch = WriteBatch()
-            batch.put(KEY, value)
+            batch.put(key, value)
             self._store.write(batch)
             self._store.sync()
 

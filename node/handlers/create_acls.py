@@ -2,8 +2,7 @@
 # v1: patterns (KIP-290)    v2: flexible    v3: users as resources
 """Creates ACLs, through the controller. Each has its own result.
 
-Kafka refuses this in a cluster that does not enforce ACLs. Here they can be created in advance, and take effect when the setting
-`authorization` is turned on.
+Kafka refuses this in a cluster that does not enforce ACLs. With `authorization=none`, they can be created in advance.
 """
 
 from quorumlog.metadata.access.entries import Acl
@@ -16,6 +15,7 @@ from ..kafka.api import Api, Call
 from ..kafka.permissions import ALTER_CLUSTER
 from ..kafka.services import ControllerServices
 from .shared.acl_fields import acl_of
+from .shared.acl_support import check_accepts_acls
 from .shared.decisions import item_results, submit_in_parts, text_weight
 from .shared.timeouts import DEFAULT_TIMEOUT_S
 
@@ -25,6 +25,7 @@ async def handle_create_acls(services: ControllerServices, call: Call[requests.C
     indexed_acls: list[tuple[int, Acl]] = []
     for index, creation in enumerate(call.message.creations):
         try:
+            check_accepts_acls(services, call)
             indexed_acls.append((index, acl_of(creation)))
         except ClusterError as error:
             results[index] = ItemResult(error.code, error.message)

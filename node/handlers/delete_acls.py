@@ -13,6 +13,7 @@ from ..kafka.api import Api, Call
 from ..kafka.permissions import ALTER_CLUSTER
 from ..kafka.services import ControllerServices
 from .shared.acl_fields import filter_of
+from .shared.acl_support import check_shows_acls
 from .shared.decisions import PART_WEIGHT, submit_in_parts
 from .shared.timeouts import DEFAULT_TIMEOUT_S
 
@@ -22,6 +23,7 @@ async def handle_delete_acls(services: ControllerServices, call: Call[requests.D
     indexed_filters: list[tuple[int, AclFilter]] = []
     for index, requested in enumerate(call.message.filters):
         try:
+            check_shows_acls(services, call)
             indexed_filters.append((index, filter_of(requested)))
         except ClusterError as error:
             results[index] = _refused(error)

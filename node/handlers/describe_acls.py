@@ -15,10 +15,12 @@ from ..kafka.api import Api, Call
 from ..kafka.permissions import DESCRIBE_CLUSTER
 from ..kafka.services import Basics
 from .shared.acl_fields import filter_of
+from .shared.acl_support import check_shows_acls
 
 
 async def handle_describe_acls(services: Basics, call: Call[requests.DescribeAcls]) -> responses.DescribeAcls:
     try:
+        check_shows_acls(services, call)
         by_resource = await _by_resource(services, filter_of(call.message))
     except ClusterError as error:
         return {"error_code": error.code, "error_message": error.message}

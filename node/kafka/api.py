@@ -37,6 +37,15 @@ class Call(Generic[Request]):
     continues: bool = False
     """This is a later part of a very large request. What the first part has waited for need not be waited for again."""
 
+    @property
+    def is_from_own_tool(self) -> bool:
+        """Whether the client id is that of quorumlog's commands, console, `Admin` or mirrors.
+
+        Their released versions rely on a few responses that differ from Kafka's. Any client can claim such an id, so this must
+        never decide a permission.
+        """
+        return (self.client_id or "").startswith("quorumlog-")
+
 
 class RequestDecoder(Protocol[Decoded_co]):
     def __call__(self, version: int, frame: memoryview, position: int, /, *, items_max: int = ...) -> Decoded_co:

@@ -8,6 +8,8 @@ from uuid import UUID
 
 import pytest
 
+from quorumlog.admin import Admin
+from quorumlog.host.ports import WriteBatch
 from quorumlog.local.cluster import LocalProcesses, environment
 from quorumlog.local.layout import ReservedPorts
 from quorumlog.metadata.access.entries import AccessImage
@@ -15,7 +17,10 @@ from quorumlog.metadata.image import Broker, Endpoint, Image, Listener
 from quorumlog.metadata.persistent import PersistentMap
 from quorumlog.node.config import load_config
 from quorumlog.node.controller.first_users import parse_users, save_first_users
-from quorumlog.node.controller.ignored_rules import IgnoredRules
+from quorumlog.node.controller.ignored_rules import LAST_START_KEY, IgnoredRules
+from quorumlog.node.storage.opening import open_storage
+from quorumlog.proto.peers_pb2 import Openness
+from quorumlog.testing import LocalCluster
 from tests.fakes.store import SimStore
 
 NODE = {"node_id": "1", "cluster_id": "c", "data_dir": "d", "voters": "1@h:1"}
@@ -33,14 +38,14 @@ def image_of(process, listener, access):
     return replace(Image("c", access=access), brokers=PersistentMap({1: broker}))
 
 
-def start(store, generation, settings, *, before="PLAINTEXT", access=WITH_USER):
+def start(store, generation, settings, *, before="PLAINTEXT", access=WITH_USER, others=()):
     """`before` is the name of the listener of the previous process."""
     config = load_config(environment={}, overrides=NODE | settings)
     rules = IgnoredRules(config, store, generation)
     images = [image_of(1, before, access), image_of(2, config.listeners[0].name, access)]
     for image in images:
         rules.on_image(image, image, None)
-    return "refused" if rules.check(images[-1]) else "warned" if rules.warning else "started"
+    return "refused" if rules.check(images[-1], others) else "warned" if rules.warning else "started"
 
 
 @pytest.fixture
@@ -76,11 +81,41 @@ def test_an_upgraded_node_that_was_secured_later_does_not_become_open_again(stor
     assert [start(store, OLD, settings) for settings in ({}, SECURED, {})] == ["warned", "started", "refused"]
 
 
-def test_a_running_node_announces_that_its_next_start_is_refused(store, caplog):
+def test_a_running_node_warns_of_new_users(store, caplog):
     rules, empty = IgnoredRules(load_config(environment={}, overrides=NODE), store, NEW), Image("c")
     assert rules.check(empty) is None
     rules.on_image(empty, Image("c", access=WITH_USER), None)
-    assert "next start is refused" in caplog.text and "authorization=none" in rules.warning
+    assert "UNSAFE SETTING" in caplog.text and "authorization=none" in rules.warning
+
+
+@pytest.mark.parametrize("between", [SECURED, {"authorization": "acl"}, {"authorization": "none"}])
+def test_users_of_an_open_node_stop_it_only_after_it_had_other_settings(store, between):
+    assert start(store, NEW, {}, access=AccessImage()) == "started"
+    results = [start(store, NEW, settings) for settings in ({}, {}, between)]
+    assert results == ["warned", "warned", "started"]
+    assert start(store, NEW, {}, others=[Openness(is_open=True)]) == "refused"
+
+
+def test_a_new_disk_follows_the_other_nodes_and_a_forgotten_node_stays_refused(store):
+    is_open, is_secured, is_silent = Openness(is_open=True), Openness(is_secured=True), Openness()
+    answers = ([is_silent], [is_silent, is_open], [is_open, is_secured], [is_open, is_silent])
+    assert [start(store, NEW, {}, others=others) for others in answers] == ["refused", "warned", "refused", "refused"]
+
+
+@pytest.mark.process
+@pytest.mark.slow
+def test_an_open_cluster_with_a_user_starts_again_also_on_a_disk_that_remembers_nothing():
+    with LocalCluster(nodes=2, settings={"authorization": "auto"}) as cluster:
+        with Admin(cluster.bootstrap_servers) as admin:
+            admin.users.create("ann", "a password")
+        cluster.kill(2)
+        with open_storage(str(cluster.nodes[1].data_dir)) as (_, store):
+            batch = WriteBatch()
+            batch.delete(LAST_START_KEY)
+            store.write(batch)
+            store.sync()
+        cluster.start(2)
+        assert cluster.log(2).count("UNSAFE SETTING") == 2
 
 
 @pytest.mark.process

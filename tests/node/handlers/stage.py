@@ -71,9 +71,9 @@ class NodeHarness:
         answer = api.handle(self.node.services, Call(version, message, "client", Client("10.0.0.1", "PLAINTEXT")))
         return await answer if inspect.isawaitable(answer) else answer
 
-    async def ask_as(self, client: Client, key: int, version: int, body: dict[str, Any]) -> Any:
+    async def ask_as(self, client: Client, key: int, version: int, body: dict[str, Any], client_id: str = "client") -> Any:
         """The response that a client decodes. Its request takes the whole way."""
-        header = encode_request_header(RequestHeader(key, version, 7, "client"))
+        header = encode_request_header(RequestHeader(key, version, 7, client_id))
         answer = self.node.dispatcher.dispatch(memoryview(header + encode_request(key, version, body)), client)
         response = b"".join((await answer if inspect.isawaitable(answer) else answer).parts)
         _, position = read_response_header(response, key, version)

@@ -8,6 +8,7 @@ from quorumlog.metadata.access import acls
 from quorumlog.wire.acls import Operation, PatternType, Permission, ResourceType
 from quorumlog.wire.errors import ErrorCode
 from tests.fakes.virtual_time import run
+from tests.node.cluster import CLIENT, on_nodes
 from tests.node.handlers.stage import NodeHarness
 from tests.node.handlers.test_all_apis import prepared
 from tests.node.handlers.test_permissions import ALICE, guarded_stage
@@ -78,7 +79,7 @@ def test_a_name_selects_what_applies_to_it() -> None:
     """With MATCH also the rules for its prefixes and for all topics; they can be prepared before they are enforced."""
 
     async def main() -> None:
-        stage = NodeHarness()
+        stage = NodeHarness(authorization="none")
         await stage.start()
         wanted = [creation("orders"), creation("ord", pattern=PatternType.PREFIXED), creation("*"), creation("other")]
         await stage.ask(CREATE, 3, {"creations": wanted})
@@ -94,7 +95,7 @@ def test_too_many_are_not_deleted_at_once(monkeypatch: pytest.MonkeyPatch) -> No
     monkeypatch.setattr(acls, "DELETED_AT_ONCE_MAX", 2)
 
     async def main() -> None:
-        stage = NodeHarness()
+        stage = NodeHarness(authorization="none")
         await stage.start()
         await stage.ask(CREATE, 3, {"creations": [creation(name) for name in "abc"]})
         answer = await stage.ask(DELETE, 3, {"filters": [selecting(None)]})
@@ -103,3 +104,22 @@ def test_too_many_are_not_deleted_at_once(monkeypatch: pytest.MonkeyPatch) -> No
         await stage.node.stop()
 
     run(main())
+
+
+async def codes_of_all_three(node: NodeHarness) -> list[int]:
+    created = await node.ask_as(CLIENT, CREATE, 3, {"creations": [creation("t")]})
+    described = await node.ask_as(CLIENT, DESCRIBE, 3, selecting(None))
+    deleted = await node.ask_as(CLIENT, DELETE, 3, {"filters": [selecting(None)]})
+    return [result["error_code"] for result in (*created["results"], described, *deleted["filter_results"])]
+
+
+@on_nodes(1, authorization="auto")
+async def test_a_node_that_is_open_by_default_takes_acls_only_from_our_own_tools(cluster):
+    assert await codes_of_all_three(cluster[1]) == [ErrorCode.security_disabled] * 3
+    await cluster[1].ask_as(CLIENT, CREATE, 3, {"creations": [creation("restored")]}, "quorumlog-cli")
+    assert await codes_of_all_three(cluster[1]) == [ErrorCode.security_disabled, 0, 0]
+
+
+@on_nodes(1, authorization="none")
+async def test_acls_can_be_prepared(cluster):
+    assert await codes_of_all_three(cluster[1]) == [0, 0, 0]

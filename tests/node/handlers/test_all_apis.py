@@ -88,7 +88,7 @@ def test_no_response_lacks_a_field() -> None:
     problems: list[str] = []
 
     async def main() -> None:
-        stage = NodeHarness()
+        stage = NodeHarness(authorization="none")
         facts = await prepared(stage)
         for version in range(max(api.versions[-1] for api in API_TABLE.values()) + 1):
             facts |= {Fact.VERSION: f"v{version}", Fact.NEW: f"new-{version}"}

@@ -46,9 +46,7 @@ export function WithAuthorizer({ from, children }) {
 }
 
 const OF_KAFKA = "To use ACLs, set `authorizer.class.name` on each broker and controller.";
-const OF_NODES =
-  "Nodes enforce them if a listener authenticates, or with `authorization=acl`. Once there are users or ACLs, a node without " +
-  "such a listener starts only with `authorization=none`.";
+const OF_NODES = "Nodes enforce them if a listener authenticates, or with `authorization=acl`.";
 
 const Ignored = ({ title, advice }) => html`
   <${Notice} tone="warn" title=${title}>Every client may do everything. <${Sentence}>${advice}<//><//>
