@@ -164,4 +164,4 @@ def topic_in(topic: Struct) -> Topic:
 
 def _partition(entry: Struct) -> Partition:
     leader = entry.leader_id if entry.leader_id >= 0 else None
-    return Partition(entry.partition_index, leader, entry.leader_epoch, entry.replica_nodes, entry.isr_nodes)
+    return Partition(entry.partition_index, leader, entry.leader_epoch, entry.replica_nodes, tuple(sorted(entry.isr_nodes)))

@@ -214,7 +214,7 @@ def _create(
         raise ClusterError(ErrorCode.invalid_request, f"topic {new.name[:NAME_LENGTH_MAX]!r} is named {times_named} times")
     check_name(new.name)
     if new.name == METADATA_TOPIC:
-        raise ClusterError(ErrorCode.topic_authorization_failed, f"{METADATA_TOPIC} is the quorum's log, and no topic")
+        raise ClusterError(ErrorCode.invalid_request, f"{METADATA_TOPIC} is the quorum's log, and no topic")
     names.check_free(new.name)
     configs = _checked_configs(new.configs)
     if holds_state(new.name):

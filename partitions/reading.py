@@ -130,7 +130,8 @@ class PartitionReader:
         """
         status = self._status
         log = self._log
-        status.check_leads(current_leader_epoch)
+        status.check_client_epoch(current_leader_epoch)
+        status.check_leads()
         status.check_knows_log_end()
         if epoch > self._replica.leader_epoch or epoch < 0:
             return EpochEnd(-1, -1)

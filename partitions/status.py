@@ -140,6 +140,14 @@ class ReplicaStatus:
         if leader_epoch >= 0:
             self.check_epoch(leader_epoch)
 
+    def check_client_epoch(self, leader_epoch: LeaderEpoch) -> None:
+        """Raise ClusterError if a client names another leader epoch than that of this leader or follower. -1 names none.
+
+        Kafka checks this before the role, so that the client learns whether its own metadata or the node's is older.
+        """
+        if leader_epoch >= 0 and self.role is not ReplicaRole.OFFLINE:
+            self.check_epoch(leader_epoch)
+
     def check_follows(self, leader_epoch: LeaderEpoch) -> None:
         """Raise ClusterError unless this node is a follower in `leader_epoch`, and its log is undamaged."""
         if self.role is not FOLLOWER:

@@ -170,6 +170,8 @@ class QuorumStatus(Value, frozen=True):
     """The last entry that the durable snapshot covers; 0 if there is no snapshot."""
     matched: tuple[tuple[NodeId, int], ...]
     """The match index of each other voter and learner (0: not known yet). Empty unless this node leads."""
+    silent_s: tuple[tuple[NodeId, float], ...]
+    """The seconds since each other voter and learner last responded, where known. Empty unless this node leads."""
     voters: tuple[NodeId, ...]
     """All voters, ascending."""
     learners: tuple[tuple[NodeId, str], ...]

@@ -39,6 +39,12 @@ MAX_CONNECTIONS_OVERRIDES = "max.connections.per.ip.overrides"
 
 # The controller's decisions depend on these, so they must be equal on all brokers (KIP-966 requires it for the first).
 CLUSTER_ONLY = (MIN_INSYNC_REPLICAS, UNCLEAN_LEADER_ELECTION)
+# Kafka describes these only while they are set, and tools conclude from their presence that a throttle is in force.
+THROTTLE_RATES = (
+    "leader.replication.throttled.rate",
+    "follower.replication.throttled.rate",
+    "replica.alter.log.dirs.io.max.bytes.per.second",
+)
 
 
 def _default_of_topics(setting: SettingDefinition) -> SettingDefinition:

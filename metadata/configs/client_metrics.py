@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from functools import lru_cache
 from typing import Any
 
-from quorumlog.wire.errors import ErrorCode
+from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.regex import compiled
 
 from ..image import Image
@@ -97,10 +97,10 @@ def _compiled(regex: str) -> Any:
 
 
 def describe_client_metrics(image: Image, name: str, *, names: Iterable[str] | None = None) -> list[ConfigDescription]:
-    """Return the DescribeConfigs entries of a metrics subscription; none if it does not exist, as in Kafka."""
-    given = image.client_metrics_configs.get(name)
-    if given is None:
-        return []
+    """Return the DescribeConfigs entries of a metrics subscription. One that does not exist has the defaults."""
+    if not name:
+        raise ClusterError(ErrorCode.invalid_request, "the settings of a subscription of client metrics without a name")
+    given: Mapping[str, str] = image.client_metrics_configs.get(name, {})
     settings = select_settings(CLIENT_METRICS_SETTINGS, names)
     return [
         describe_setting(setting, resource_layers(setting, given, SettingSource.CLIENT_METRICS, setting.default))

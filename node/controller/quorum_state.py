@@ -44,6 +44,7 @@ class VoterState:
     last_index: int  # 0: not known yet
     storage_id: UUID = NO_STORAGE  # of the admitted disk; after a disk was replaced, the voter does not count for a while
     is_voter: bool = True  # otherwise a learner
+    silent_ms: int | None = None  # since its last response to the leader; None if that is not known
 
     @property
     def counts(self) -> bool:
@@ -186,9 +187,16 @@ class QuorumView:
         storages |= dict(status.learners)
         positions = sorted([(self._node_id, status.last_log_index), *status.matched])
         state = pb.QuorumState(leader=self._node_id, term=status.term, commit_index=status.commit_index)
+        silent_ms = {node: round(seconds * 1000) for node, seconds in status.silent_s}
         for node, index in positions:
             storage_id = UUID(storages[node]) if node in storages else NO_STORAGE
-            state.members.add(node_id=node, last_index=index, storage_id=storage_id.bytes, is_voter=node in status.voters)
+            state.members.add(
+                node_id=node,
+                last_index=index,
+                storage_id=storage_id.bytes,
+                is_voter=node in status.voters,
+                silent_ms=silent_ms.get(node),
+            )
         return state.SerializeToString()
 
 
@@ -199,7 +207,13 @@ def read_state(data: bytes) -> QuorumState:
         raise NotLeader
     try:
         voters = tuple(
-            VoterState(member.node_id, member.last_index, UUID(bytes=member.storage_id), member.is_voter)
+            VoterState(
+                member.node_id,
+                member.last_index,
+                UUID(bytes=member.storage_id),
+                member.is_voter,
+                member.silent_ms if member.HasField("silent_ms") else None,
+            )
             for member in state.members
         )
     except ValueError as error:

@@ -130,8 +130,10 @@ API = Api(
     versions=range(1, 7),
     handle=handle_delete_topics,
     permissions=(
-        RequiredPermission(DELETE, TOPIC, "topic_names", versions=range(6), or_for_cluster=DELETE),
-        RequiredPermission(DELETE, TOPIC, "topics.name", versions=versions_from(6), or_for_cluster=DELETE, hides_ids=True),
+        RequiredPermission(DELETE, TOPIC, "topic_names", versions=range(6), or_for_cluster=DELETE, reports_missing=True),
+        RequiredPermission(
+            DELETE, TOPIC, "topics.name", versions=versions_from(6), or_for_cluster=DELETE, hides_ids=True, reports_missing=True
+        ),
     ),
     audited=True,
 )

@@ -7,7 +7,7 @@ A client can also request the node's reports by name, as if they were settings (
 
 from dataclasses import replace
 
-from quorumlog.metadata.configs.broker import describe_broker_config
+from quorumlog.metadata.configs.broker import THROTTLE_RATES, describe_broker_config
 from quorumlog.metadata.configs.client_metrics import describe_client_metrics
 from quorumlog.metadata.configs.group import describe_group_config
 from quorumlog.metadata.configs.mirror import describe_mirror_config
@@ -71,6 +71,8 @@ async def _answer(
             entries += await read_reports(services.reporters, KINDS[resource.resource_type], keys, question)
     except ClusterError as error:
         return answer | {"error_code": error.code, "error_message": error.message, "configs": []}
+    if resource.resource_type == BROKER and not call.is_from_own_tool:
+        entries = [entry for entry in entries if not (entry.is_default and entry.name in THROTTLE_RATES)]
     return answer | {"configs": [_entry(call, entry) for entry in entries]}
 
 

@@ -24,13 +24,15 @@ def handle_describe_producers(services: RecordServices, call: Call[requests.Desc
         named.setdefault(topic.name, {}).update(dict.fromkeys(topic.partition_indexes))
     return {
         "topics": [
-            {"name": name, "partitions": [_answer(services, TopicPartition(name, index)) for index in indexes]}
+            {"name": name, "partitions": [_answer(services, call, TopicPartition(name, index)) for index in indexes]}
             for name, indexes in named.items()
         ]
     }
 
 
-def _answer(services: RecordServices, tp: TopicPartition) -> responses.DescribeProducersTopicPartition:
+def _answer(
+    services: RecordServices, call: Call[requests.DescribeProducers], tp: TopicPartition
+) -> responses.DescribeProducersTopicPartition:
     """Return the response entry for one partition: its known producers, or an error."""
     try:
         check_name(tp.topic)
@@ -40,19 +42,23 @@ def _answer(services: RecordServices, tp: TopicPartition) -> responses.DescribeP
     return {
         "partition_index": tp.partition,
         "error_code": ErrorCode.none,
-        "active_producers": [_describe(partition, producer_id, state) for producer_id, state in partition.known_producers()],
+        "active_producers": [
+            _describe(call, partition, producer_id, state) for producer_id, state in partition.known_producers()
+        ],
     }
 
 
 def _describe(
-    partition: Partition, producer_id: int, state: ProducerState
+    call: Call[requests.DescribeProducers], partition: Partition, producer_id: int, state: ProducerState
 ) -> responses.DescribeProducersTopicPartitionActiveProducer:
     start = partition.transaction_start(producer_id)
+    # Kafka returns the timestamp that the producer chose. Our tools need the time of the write, to find hanging transactions.
+    timestamp = state.last_seen_ms if call.is_from_own_tool or state.last_timestamp is None else state.last_timestamp
     return {
         "producer_id": producer_id,
         "producer_epoch": state.epoch,
         "last_sequence": state.last_sequence,
-        "last_timestamp": state.last_seen_ms,
+        "last_timestamp": timestamp,
         "coordinator_epoch": state.coordinator_epoch,
         "current_txn_start_offset": UNKNOWN if start is None else start,
     }

@@ -5,6 +5,8 @@
 Observers are the brokers that are not voters, and a voter with a replaced disk until the other voters have admitted it.
 """
 
+from dataclasses import replace
+
 from quorumlog.metadata.image import Broker
 from quorumlog.wire import requests, responses
 from quorumlog.wire.codes import ApiKey
@@ -53,7 +55,7 @@ def _unknown(topic: requests.DescribeQuorumTopic) -> responses.DescribeQuorumTop
 def _describe(services: ControllerServices, state: QuorumState) -> responses.DescribeQuorumTopicPartition:
     """Describe the quorum as a Kafka partition, with its leader, high watermark, voters and observers."""
     last_index = max(voter.last_index for voter in state.voters)
-    voters = [voter for voter in state.voters if voter.counts]
+    voters = [replace(voter, silent_ms=0) if voter.node_id == state.leader else voter for voter in state.voters if voter.counts]
     member_ids = {voter.node_id for voter in state.voters}
     now_ms = services.clock.wall_ms()
     brokers = services.image.brokers
@@ -77,12 +79,13 @@ def _replica(
     The log end offset is the index after its last entry. It is unknown for an observer that does not keep the log.
     """
     registered = NO_TOPIC_ID if broker is None else broker.storage_id
+    responded_ms = now_ms - (replica.silent_ms or 0)
     return {
         "replica_id": replica.node_id,
         "replica_directory_id": replica.storage_id if replica.storage_id != NO_STORAGE else registered,
         "log_end_offset": replica.last_index + 1 if replica.last_index else UNKNOWN,
-        "last_fetch_timestamp": UNKNOWN,
-        "last_caught_up_timestamp": now_ms if replica.last_index == last_index else UNKNOWN,
+        "last_fetch_timestamp": UNKNOWN if replica.silent_ms is None else responded_ms,
+        "last_caught_up_timestamp": responded_ms if replica.last_index == last_index else UNKNOWN,
     }
 
 

@@ -133,7 +133,8 @@ def handle_fetch(services: RecordServices, call: Call[FetchRequest]) -> FetchRes
     """Read the requested partitions, and return the response at once, or an awaitable of it if the request must wait."""
     request = call.message
     if request.replica_id >= 0:  # followers here do not use Kafka's protocol
-        return _refused(request, ErrorCode.invalid_request)
+        is_denied = services.authorizer.refuses(call.client, Operation.CLUSTER_ACTION, ResourceType.CLUSTER)
+        return _refused(request, ErrorCode.topic_authorization_failed if is_denied else ErrorCode.invalid_request)
     try:
         fetch = _begin(services, call)
     except ClusterError as error:

@@ -35,6 +35,7 @@ NO_VERSION = 1 << 15  # above every version
 NEEDING_THE_END = (LATEST, MAX_TIMESTAMP)  # their results depend on the high watermark
 UNKNOWN = -1
 READ_COMMITTED = 1
+DEBUGGING_REPLICA = -2  # the replica id with which tools request the ends of any replica's own log
 SEARCH_MAX_S = 30.0  # for all partitions of a request
 
 
@@ -118,7 +119,11 @@ def _answer(
                 ErrorCode.unsupported_version, f"timestamp {wanted.timestamp} has no meaning in version {call.version}"
             )
         partition = services.replicas.get(tp, services.image)
-        partition.status.check_leads(wanted.current_leader_epoch)
+        partition.status.check_client_epoch(wanted.current_leader_epoch)
+        if call.message.replica_id == DEBUGGING_REPLICA and wanted.timestamp in (EARLIEST, LATEST):
+            offset = partition.log_start_offset if wanted.timestamp == EARLIEST else partition.log_end_offset
+            return answer | {"offset": offset, "leader_epoch": partition.reader.epoch_at(offset)}
+        partition.status.check_leads()
         knows_committed = partition.replica.knows_committed  # when the search begins
         try:
             fields = yield from _find(partition, wanted.timestamp, call.message.isolation_level == READ_COMMITTED)

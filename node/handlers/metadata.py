@@ -210,7 +210,7 @@ def describe_partition(image: Image, state: PartitionState) -> responses.Metadat
         "leader_id": leader,
         "leader_epoch": state.leader_epoch,
         "replica_nodes": state.replicas,
-        "isr_nodes": state.isr,
+        "isr_nodes": [node for node in state.replicas if node in state.isr],  # Kafka's order in a new partition
         "offline_replicas": [node for node in state.replicas if not image.is_live(node)],
     }
 

@@ -2,7 +2,7 @@
 
     OffsetCommit of topics a, b, c  ->  a and c to the handler, b refused  ->  one response with all three
 
-Only names are checked, so a refusal does not reveal whether a resource exists.
+Only names are checked, so a refusal does not reveal whether a resource exists, unless the client may describe it.
 """
 
 from collections.abc import Iterable, Iterator
@@ -13,7 +13,7 @@ from quorumlog.metadata.image import Image
 from quorumlog.security.authorizer import not_permitted
 from quorumlog.security.client import Client
 from quorumlog.security.tenancy import PREFIXED
-from quorumlog.wire.acls import CLUSTER_NAME, ResourceType
+from quorumlog.wire.acls import CLUSTER_NAME, Operation, ResourceType
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import NO_TOPIC_ID
 
@@ -111,6 +111,12 @@ def _refused(permission: RequiredPermission, services: Basics, client: Client, m
     if permission.or_for_cluster is not None and authorizer.allows(client, permission.or_for_cluster, ResourceType.CLUSTER):
         return None
     authorizer.on_denied(client, permission.operation, resource_type, name)
+    if (
+        permission.reports_missing
+        and name not in image.topics
+        and authorizer.allows(client, Operation.DESCRIBE, resource_type, name)
+    ):
+        return ClusterError(ErrorCode.unknown_topic_or_partition, "there is no such topic")
     error = not_permitted(client, permission.operation, resource_type)
     if resource_type in PREFIXED and (tenant := authorizer.tenant_of(client)) is not None:
         return ClusterError(error.code, f"{error.message}; the names of its tenant begin with {tenant.prefix!r}")

@@ -38,6 +38,7 @@ class RequiredPermission:
     versions: range = ALL_VERSIONS
     or_for_cluster: Operation | None = None  # a permission for the cluster that is enough, too
     hides_ids: bool = False  # the handler checks topic ids: one that the client may not describe is refused like an unknown one
+    reports_missing: bool = False  # a refused client that may describe a topic learns if it does not exist
     by_handler: bool = False
 
     @cached_property

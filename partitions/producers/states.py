@@ -76,6 +76,7 @@ class ProducerState:
     last_seen_ms: int  # wall time of its last batch or marker; the state expires counting from it
     batches: list[ProducerBatch] = field(default_factory=list)  # at most BATCHES_REMEMBERED, all of `epoch`, the oldest first
     coordinator_epoch: int = NO_EPOCH  # of the transaction coordinator that wrote the last marker
+    last_timestamp: int | None = field(default=None, compare=False)  # in its last batch or marker; snapshots do not have it
 
     @property
     def last_sequence(self) -> int:
@@ -314,6 +315,7 @@ class ProducerStates:
             coordinator_epoch = NO_EPOCH if state is None else state.coordinator_epoch
             state = ProducerState(header.producer_epoch, wall_ms, coordinator_epoch=coordinator_epoch)
         state.last_seen_ms = wall_ms
+        state.last_timestamp = header.max_timestamp
         self._producers[header.producer_id] = state
         return state
 

@@ -98,6 +98,7 @@ class Engine:
             last_log_index=journal.last.index,
             snapshot_index=self._snapshots.durable_index,
             matched=self._leader.matched,
+            silent_s=self._leader.silent_s,
             voters=tuple(sorted(self._voter_set.voter_ids)),
             learners=self._leader.learners,
             admitted=journal.admitted,

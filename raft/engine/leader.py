@@ -249,6 +249,13 @@ class RaftLeader:
         return tuple((peer, self._match_index_of(peer)) for peer in self._peers)
 
     @property
+    def silent_s(self) -> tuple[tuple[int, float], ...]:
+        """The (node id, seconds since its last response) of each peer that has acknowledged entries to this leader."""
+        now = self._clock.now()
+        answered_at = self._core.answered_at
+        return tuple((peer, now - answered_at[peer]) for peer, index in self.matched if index and peer in answered_at)
+
+    @property
     def learners(self) -> tuple[tuple[int, str], ...]:
         """The (node id, storage id) of each connected node that copies the log and is no voter. Empty unless this node leads."""
         if not self._core.is_leader:

@@ -97,7 +97,7 @@ def test_a_topic_is_created_while_a_broker_is_down(controller_of: ControllerOf) 
         (NewTopic("orders", 1, -2), ErrorCode.invalid_replication_factor),
         (NewTopic("orders", 1, 4), ErrorCode.invalid_replication_factor),
         (NewTopic("orders", 0, 0), ErrorCode.invalid_replication_factor),
-        (NewTopic("__cluster_metadata", 1, 1), ErrorCode.topic_authorization_failed),
+        (NewTopic("__cluster_metadata", 1, 1), ErrorCode.invalid_request),
         (NewTopic("orders", 2**31 - 1, 1), ErrorCode.policy_violation),
         (NewTopic("orders", 1, 1, configs=(ConfigEntry("colour", "red"),)), ErrorCode.invalid_config),
         (NewTopic("orders", 1, 1, configs=(ConfigEntry("retention.ms", None),)), ErrorCode.invalid_config),

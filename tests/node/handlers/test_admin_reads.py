@@ -132,8 +132,8 @@ def test_what_has_settings_is_listed_by_type() -> None:
     """v0 knows client metrics only; live brokers, topics, and groups that have some."""
     services = SimpleNamespace(authorizer=UNCHECKED, image=image_with(b=1, a=1))
     assert ask(handle_list_config_resources, services)["config_resources"] == [{"resource_name": "all", "resource_type": 16}]
-    everything = [(2, "a"), (2, "b"), (4, "1"), (4, "3"), (16, "all"), (32, "readers")]
-    for types, expected in (((), everything), ((32, 2), [*everything[:2], everything[5]]), ((8, 16), [everything[4]])):
+    everything = [(2, "a"), (2, "b"), (4, "1"), (4, "3"), (8, "1"), (8, "3"), (16, "all"), (32, "readers")]
+    for types, expected in (((), everything), ((32, 2), [*everything[:2], everything[7]]), ((8, 16), everything[4:7])):
         answer = ask(handle_list_config_resources, services, 1, resource_types=types)
         assert [(one["resource_type"], one["resource_name"]) for one in answer["config_resources"]] == expected
     assert ask(handle_list_config_resources, services, 1, resource_types=(2, 3)) == {"error_code": ErrorCode.unsupported_version}
@@ -280,7 +280,12 @@ STATE = QuorumState(
     leader=1,
     term=4,
     commit_index=20,
-    voters=(VoterState(1, 21, DISK), VoterState(2, 21, DISK), VoterState(4, 20, DISK, is_voter=False), VoterState(5, 0)),
+    voters=(
+        VoterState(1, 21, DISK),
+        VoterState(2, 21, DISK, silent_ms=200),
+        VoterState(4, 20, DISK, is_voter=False),
+        VoterState(5, 0),
+    ),
 )
 
 
@@ -313,7 +318,14 @@ def test_the_quorum_is_shown_as_its_leader_sees_it() -> None:
     (partition,) = answer["topics"][0]["partitions"]
     assert (partition["leader_id"], partition["leader_epoch"], partition["high_watermark"]) == (1, 4, 21)
     voters = [(one["replica_id"], one["log_end_offset"], one["last_caught_up_timestamp"]) for one in partition["current_voters"]]
-    assert voters == [(1, 22, 1234), (2, 22, 1234)]
+    assert voters == [(1, 22, 1234), (2, 22, 1034)]
+    assert [one["last_fetch_timestamp"] for one in partition["current_voters"] + partition["observers"]] == [
+        1234,
+        1034,
+        -1,
+        -1,
+        -1,
+    ]
     assert {one["replica_directory_id"] for one in partition["current_voters"]} == {DISK}
     assert [(one["replica_id"], one["log_end_offset"]) for one in partition["observers"]] == [(4, 21), (5, -1), (3, -1)]
     assert [(node["node_id"], node["listeners"][0]["port"]) for node in answer["nodes"]] == [(1, 19192), (2, 9092)]
@@ -350,6 +362,7 @@ class Voters:
             commit_index=20,
             last_log_index=21,
             matched=((2, 21), (4, 20), (5, 0)),
+            silent_s=((2, 0.2),),
             voters=(1, 2, 5),
             learners=((4, str(DISK)),),
             admitted=VoterConfiguration.of({1: str(DISK), 2: str(DISK)}),

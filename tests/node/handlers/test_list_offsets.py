@@ -39,7 +39,10 @@ class FakePartition:
 
     status = replica = log = reader
 
-    def check_leads(self, leader_epoch: int) -> None:
+    def check_leads(self) -> None:
+        pass
+
+    def check_client_epoch(self, leader_epoch: int) -> None:
         pass
 
     def epoch_at(self, offset: int) -> int:
@@ -62,7 +65,7 @@ def respond(partition: Any, timestamp: int, version: int, effects: Effects | Non
     replicas = SimpleNamespace(get=lambda _tp, _image: partition, effects=effects)
     services: Any = SimpleNamespace(replicas=replicas, image=None, cold_reads=ColdReads([]))
     wanted = SimpleNamespace(partition_index=0, timestamp=timestamp, current_leader_epoch=-1)
-    message = SimpleNamespace(isolation_level=0, topics=[SimpleNamespace(name="t", partitions=[wanted])])
+    message = SimpleNamespace(replica_id=-1, isolation_level=0, topics=[SimpleNamespace(name="t", partitions=[wanted])])
     call = Call(version, message, None, Client("10.0.0.1"))
     return handle_list_offsets(services, call)
 

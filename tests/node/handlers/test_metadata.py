@@ -121,7 +121,7 @@ def test_a_topic_and_its_partitions() -> None:
     ]
     partition = answer["topics"][0]["partitions"][0]
     assert (partition["error_code"], partition["leader_id"]) == (ErrorCode.leader_not_available, NO_LEADER)
-    assert (partition["isr_nodes"], partition["offline_replicas"]) == ((1,), [2])
+    assert (partition["isr_nodes"], partition["offline_replicas"]) == ([1], [2])
     assert [broker["node_id"] for broker in answer["brokers"]] == [1]
     assert answer["controller_id"] == 1, "the quorum's leader is away: any broker passes requests on"
 
