@@ -1,4 +1,4 @@
-"""docs/features/gateway.md as its reader follows it, and the description in OpenAPI."""
+"""docs/features/gateway.md and its reference as a reader follows them, and the description in OpenAPI."""
 
 import subprocess
 import sys
@@ -24,7 +24,8 @@ def test_curl_produces_and_consumes_by_the_page(cluster, tmp_path):
     with subprocess.Popen(words, stdout=subprocess.PIPE, text=True) as process:
         try:
             url = process.stdout.readline().split()[-1].rstrip("/")
-            page = (ROOT / "docs/features/gateway.md").read_text().replace("http://127.0.0.1:19082", url)
+            page = "".join((ROOT / "docs" / folder / "gateway.md").read_text() for folder in ("features", "reference"))
+            page = page.replace("http://127.0.0.1:19082", url)
             follow(page, tmp_path, {"QUORUMLOG_BOOTSTRAP_SERVER": cluster.bootstrap_servers, "no_proxy": "127.0.0.1"})
         finally:
             process.terminate()

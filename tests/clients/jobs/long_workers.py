@@ -47,7 +47,7 @@ def work_with_asyncio(servers: str) -> None:
 
 def work_with_confluent(servers: str) -> None:
     """Run the manual's own code, with another name for the queue."""
-    [code] = [block for block in blocks("docs/features/queues.md", "python") if "ShareConsumer" in block]
+    [code] = [block for block in blocks("docs/reference/queues.md", "python") if "ShareConsumer" in block]
     names: dict = {}
     exec(code.replace('"images"', '"confluent"'), names)
     names["work"](servers, lambda job: long_job(*json.loads(job.value())))
