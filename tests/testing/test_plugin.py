@@ -69,13 +69,13 @@ def python(*words: str, directory: Path = ROOT) -> subprocess.CompletedProcess[s
 def test_a_project_with_the_pages_the_example_and_one_anomaly(tmp_path: Path) -> None:
     """One run for all of them, because it takes seconds to start."""
     shutil.copytree(ROOT / "examples" / "tests", tmp_path / "example", copy_function=shutil.copyfile)  # Wine has no CopyFile2
-    (tmp_path / "pyproject.toml").write_text(*blocks("docs/guides/testing.md", "toml"))
-    (tmp_path / "test_page.py").write_text("\n".join(blocks("docs/guides/testing.md", "python")))
+    (tmp_path / "pyproject.toml").write_text(*blocks("docs/reference/testing.md", "toml"))
+    (tmp_path / "test_page.py").write_text("\n".join(blocks("docs/reference/testing.md", "python")))
     (tmp_path / "test_readme.py").write_text(*[one for one in blocks("README.md", "python") if "(quorumlog)" in one])
     (tmp_path / "test_user.py").write_text(USERS_TESTS)
     options = ["--strict-markers", "--strict-config", "--import-mode=importlib", "--quorumlog-seed=7"]
     output = python("-m", "pytest", *options, directory=tmp_path).stdout
-    assert re.search(r"= 1 failed, 15 passed(, \d+ warnings?)? in", output), output
+    assert re.search(r"= 1 failed, 14 passed(, \d+ warnings?)? in", output), output
     assert "lost 0, twice 1, out of order 0" in output and "log of quorumlog node 3" in output
     assert (
         re.search(r"s  slow node \d\n", output) and f"pytest {QUOTE}test_user.py::test_twice{QUOTE} --quorumlog-seed=7" in output

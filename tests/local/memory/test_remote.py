@@ -18,7 +18,7 @@ from quorumlog.local.layout import LocalClusterError, ReservedPorts
 from quorumlog.local.memory.remote import METHODS, serving_faults
 from quorumlog.testing import Cluster
 
-PAGE = Path(__file__).parents[3] / "docs" / "guides" / "testing.md"
+PAGE = Path(__file__).parents[3] / "docs" / "reference" / "testing.md"
 
 
 def requested(url: str, body: str = "", **headers: str) -> Any:
