@@ -61,8 +61,9 @@ def invoices(engine: Engine) -> int:
 
 
 def examples(page: str, settings: dict[str, Any], engine: Engine, replaced: dict[str, str]) -> list[str]:
-    """The blocks of a page, for this cluster and this database."""
-    blocks = re.findall(r"^```python\n(.*?)^```", (DOCS / page).read_text(), re.MULTILINE | re.DOTALL)
+    """The blocks of a feature's page and then of its reference, for this cluster and this database."""
+    pages = "".join((DOCS / folder / page).read_text() for folder in ("features", "reference"))
+    blocks = re.findall(r"^```python\n(.*?)^```", pages, re.MULTILINE | re.DOTALL)
     url = str(engine.url)
     for old, new in {
         **replaced,
@@ -77,7 +78,7 @@ def examples(page: str, settings: dict[str, Any], engine: Engine, replaced: dict
 def test_the_examples_of_consumers(settings: dict[str, Any], engine: Engine) -> None:
     replaced = {"consumer.run(bill)": "consumer.run(bill, stop)", "consumer.run(bill_async)": "consumer.run(bill_async, stop)"}
     names: dict[str, Any] = {"stop": Until(lambda: invoices(engine) >= ORDERS)}
-    consumer, with_asyncio, again, event = examples("features/once.md", settings, engine, replaced)
+    consumer, with_asyncio, again, event = examples("once.md", settings, engine, replaced)
     exec(consumer, names)
     assert invoices(engine) == ORDERS
     names["stop"] = Until(lambda: invoices(engine) >= 2 * ORDERS)
@@ -95,7 +96,7 @@ def test_the_examples_of_consumers(settings: dict[str, Any], engine: Engine) -> 
 def test_the_examples_of_projections(settings: dict[str, Any], engine: Engine, capsys: pytest.CaptureFixture[str]) -> None:
     replaced = {"on_progress=bar)": "on_progress=bar, until_live=True)"}
     names: dict[str, Any] = {}
-    first_view, own_writes, projection, reading, versions = examples("features/projections.md", settings, engine, replaced)
+    first_view, projection, reading, own_writes, versions = examples("projections.md", settings, engine, replaced)
     exec(first_view, names)
     exec(own_writes, names)
     exec(projection, names)
