@@ -127,10 +127,10 @@ def test_the_page_leads_to_three_nodes_and_a_fourth(tmp_path: Path) -> None:
         (tmp_path / "login").write_text("".join(f"{name}={value}\n" for name, value in login.items()))
         wait_until_healthy(login)
         admin = stack.enter_context(Admin(login))
-        admin.topics.create("orders", partitions=4)
-        run_block(page, tmp_path, index=1, changes=also_loopback)
+        run_block(page, tmp_path, {"QUORUMLOG_COMMAND_CONFIG": "login"}, index=1)
+        run_block("systemd.md", tmp_path, changes=also_loopback)
         stack.enter_context(service(4, tmp_path, ports.base_port))
-        run_block(page, tmp_path, {"QUORUMLOG_COMMAND_CONFIG": "login"}, index=2)
+        run_block("systemd.md", tmp_path, {"QUORUMLOG_COMMAND_CONFIG": "login"}, index=1)
         assert read_state(admin).node(4).in_sync > 0
         assert admin.quorum.members()[3].role == "learner"
 
