@@ -28,7 +28,7 @@ from quorumlog.cli.options import (
 from quorumlog.cli.output import output_option, print_result, print_rows
 from quorumlog.cli.progress import notify
 from quorumlog.cli.registry import registry_of, url_option
-from quorumlog.cli.running import StatusReporter, metrics_option, serve_metrics, until_end_option
+from quorumlog.cli.running import StatusReporter, how_to_install, metrics_option, serve_metrics, until_end_option
 from quorumlog.cli.stopping import StopSignals
 
 if TYPE_CHECKING:
@@ -73,9 +73,7 @@ def lake_options(command: Callable[..., None]) -> Callable[..., None]:
         if catalog and form == "parquet":
             raise click.UsageError("--catalog is for --format iceberg")
         if not (find_spec("pyarrow") and find_spec("pyiceberg")):
-            raise click.ClickException(
-                "lake needs pyarrow and pyiceberg: in quorumlog's source directory, run pip install '.[lake]'"
-            )
+            raise click.ClickException(f"lake needs pyarrow and pyiceberg: {how_to_install('lake')}")
         command(open_lake=functools.partial(_opened, destination, form, catalog, namespace), **others)
 
     return called

@@ -90,7 +90,12 @@ def requiring_extra(extra: str) -> Iterator[None]:
     try:
         yield
     except ImportError as error:
-        raise click.ClickException(f"{error}: in quorumlog's source directory, run pip install '.[{extra}]'") from error
+        raise click.ClickException(f"{error}: {how_to_install(extra)}") from error
+
+
+def how_to_install(extra: str) -> str:
+    """Return the advice for a user who lacks one of the package's extras."""
+    return f"run pip install 'PATH[{extra}]', with the path of quorumlog's wheel or source directory"
 
 
 @contextlib.contextmanager

@@ -140,7 +140,7 @@ def _database(url: str) -> Iterator["Engine"]:
         from quorumlog.clients.projections import ProjectionError
         from quorumlog.connect.drivers import with_driver
     except ImportError as error:
-        raise click.ClickException(f"{error}: in quorumlog's source directory, run pip install '.[projections]'") from error
+        raise click.ClickException(f"{error}: {how_to_install('projections')}") from error
     try:
         engine = create_engine(with_driver(make_url(url)))
         try:

@@ -145,7 +145,7 @@ def test_a_compacted_topic(parquet, admin):
 
 def test_the_command_names_what_to_install(parquet, monkeypatch):
     monkeypatch.setattr("quorumlog.cli.lake.find_spec", lambda _name: None)
-    assert "pip install '.[lake]'" in parquet.refusal()
+    assert "pip install 'PATH[lake]'" in parquet.refusal()
 
 
 def test_several_topics_in_one_run(parquet):
