@@ -115,6 +115,7 @@ docs: .venv/.docs ## the documentation as a site in build/site; a broken link fa
 
 tutorials: $(INSTALLED) ## follow all tutorials on node processes, also the one that downloads Quix Streams
 	$(BIN)/python -m tests.docs
+	$(BIN)/python -m pytest -m nightly tests/docs
 
 pages: $(INSTALLED) ## run the code blocks of the other pages of docs/, and count those that cannot run; ARGS="--list cdc.md"
 	$(BIN)/python -m tests.docs.pages $(ARGS)

@@ -1,4 +1,4 @@
-"""The pytest plugin: fixtures, markers and options. docs/guides/testing.md describes them.
+"""The pytest plugin: fixtures, markers and options. docs/reference/testing.md describes them.
 
 pytest loads it in every run, also for tests that need no cluster. It therefore imports the rest of the kit only in its fixtures.
 """

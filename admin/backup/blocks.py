@@ -1,4 +1,4 @@
-"""The data files of a backup. docs/features/backup.md describes the format for other programs.
+"""The data files of a backup. docs/architecture/backup.md describes the format for other programs.
 
 file      `QLRECS` and the format's version (2 bytes), then blocks
 block     payload size (4 bytes), CRC-32C of all that follows (4), number of records (4), first offset (8), last offset (8),

@@ -181,7 +181,9 @@ def canonical(given: Mapping[str, str]) -> dict[str, str]:
         raise PropertyError(f"unknown properties: {', '.join(unknown)}; allowed are {', '.join(sorted(NAMES))}")
     for name in STORE_TYPES:
         if given.get(name, "PEM").upper() != "PEM":
-            raise PropertyError(f"{name} is {given[name]}; allowed is PEM; docs/features/security.md says how to convert a store")
+            raise PropertyError(
+                f"{name} is {given[name]}; allowed is PEM; docs/reference/security.md says how to convert a store"
+            )
     properties = {
         OTHER_NAMES.get(name, name): value for name, value in given.items() if name not in (*STORE_TYPES, *WITHOUT_EFFECT)
     }

@@ -60,7 +60,7 @@ def cdc() -> None:
     tables = ["public.orders", "billing.*"]
 
     The URL may also begin with mysql://, mariadb:// or mongodb://.
-    The environment variable QUORUMLOG_CDC_URL can replace the key `database`. docs/features/cdc.md describes all keys,
+    The environment variable QUORUMLOG_CDC_URL can replace the key `database`. docs/reference/cdc.md describes all keys,
     and the events.
     """
 

@@ -88,7 +88,10 @@ def _needs_of_store(load: Workload) -> list[ResourceNeed]:
     return [
         ResourceNeed("object store", remote, size_text(remote), "each record once"),
         ResourceNeed(
-            "puts per day", puts, f"{puts:,}", "without backups of compacted topics; docs/features/tiered-storage.md has the rest"
+            "puts per day",
+            puts,
+            f"{puts:,}",
+            "without backups of compacted topics; docs/reference/tiered-storage.md has the rest",
         ),
     ]
 

@@ -164,7 +164,7 @@ def up(
     quorumlog local up --detach
     quorumlog local up --containers                    # also for clients in Docker
     quorumlog local up --dir ./cluster --detach        # a further cluster, at port 19092
-    quorumlog local up --memory --faults-port 19000    # for tests in any language: docs/guides/testing.md
+    quorumlog local up --memory --faults-port 19000    # for tests in any language: docs/reference/testing.md
 
     Node i listens on the base port + i - 1 for Kafka, + 100 for its peers, + 200 for HTTP, + 300 for containers.
     DIR/cluster.json is there while the cluster is up.

@@ -1,6 +1,6 @@
 """Change capture: the rows of a database's tables, and all their changes, as events in the log.
 
-`quorumlog cdc run` uses it. docs/features/cdc.md describes the events.
+`quorumlog cdc run` uses it. docs/reference/cdc.md describes the events.
 
 change_capture                  copies the tables, follows the stream, commits, and retries after failures
 position, streaming, events     decide which events are sent: pure, tested without a database

@@ -47,7 +47,7 @@ STATE_KINDS_HEAD = """
 ## What travels
 
 The table says what reaches the destination of a [mirror](../features/mirror.md), a
-[restore from a bucket](../features/tiered-storage.md#restore-a-cluster) and a [file backup](../features/backup.md),
+[restore from a bucket](tiered-storage.md#restore-a-cluster) and a [file backup](../features/backup.md),
 from level 4 on. The commands name
 each thing that is **left behind**, if the cluster has it. Records get new offsets when a file backup is restored, so the restore
 *translates* stored offsets: they point to the same records as before.

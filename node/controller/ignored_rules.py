@@ -38,7 +38,7 @@ YES, NO = b"yes", b"no"
 REFUSED_SINCE = 3  # the generation of data directories (raft/identity.py)
 PROBLEM = "the cluster has users or ACLs, but no listener of this node authenticates its clients, so anybody could do everything"
 NO_USERS = (
-    "no client can log in at this node, because the cluster has no users: see docs/features/security.md#if-you-are-locked-out"
+    "no client can log in at this node, because the cluster has no users: see docs/reference/security.md#if-you-are-locked-out"
 )
 REMEDY = (
     "restore the node's security settings (with docker-compose, add -f docker-compose.secure.yml), "

@@ -106,7 +106,7 @@ OF_THE_CORE: dict[str, tuple[Metric, ...]] = {
         gauge(
             "subscription.state",
             "1 for each subscription. `state` is `running`, `failing` (its receiver accepts nothing), `paused`, `disabled` or "
-            "`denied` (active controller only). [Gateways](../features/push.md#monitoring) have further metrics",
+            "`denied` (active controller only). [Gateways](push.md#monitoring) have further metrics",
             labels=("group", "state"),
         ),
     ),

@@ -111,7 +111,7 @@ def test_a_full_disk_keeps_what_was_there(tmp_path: Path) -> None:
 
 
 def test_the_format_of_a_block(tmp_path: Path) -> None:
-    """The head is as docs/features/backup.md describes it, so that old backups can always be read."""
+    """The head is as docs/architecture/backup.md describes it, so that old backups can always be read."""
     block = Block(0, [7, 9], [1000, 900], [b"k", None], [None, b""], [(("h", b"1"), ("h", None)), None])
     path = tmp_path / "0-000001.records"
     path.write_bytes(b"QLRECS\x00\x01" + encode(block))

@@ -286,7 +286,7 @@ def test_the_service_of_the_page_about_retries(run: Run, cluster: Cluster) -> No
     payments.charge.side_effect = lambda customer, _total: charged.append(customer) if payments.charge.call_count > 1 else 1 / 0
     text = (Path(__file__).parents[2] / "docs" / "features" / "retries.md").read_text(encoding="utf-8")
     example = text.partition("```python\n")[2].partition("\n```")[0]
-    example = example.replace("10s", "100ms").replace("127.0.0.1:19092", cluster.bootstrap_servers)
+    example = example.replace("10s", "100ms").replace("localhost:9092", cluster.bootstrap_servers)
     service: dict[str, Any] = {"payments": payments}
     with ThreadPoolExecutor(1) as pool:
         running = pool.submit(exec, example, service)

@@ -11,7 +11,11 @@ from contextlib import suppress
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
-TUTORIALS = sorted((ROOT / "docs" / "tutorials").glob("*.md"))
+# The pages that a reader follows on a running cluster, and that show the output of their commands.
+TUTORIALS = [
+    *(ROOT / "docs" / "guides" / f"{name}.md" for name in ("testing", "produce-and-consume", "retries-and-jobs", "protect-data")),
+    *(ROOT / "docs" / "features" / f"{name}.md" for name in ("transactions", "compaction", "streams")),
+]
 BLOCK = re.compile(r"^```(\w*)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 SEPARATOR = "=== next block ==="
 TIMEOUT_S = 240

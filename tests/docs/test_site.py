@@ -3,22 +3,39 @@
 import re
 from pathlib import Path
 
+import pytest
+
 from quorumlog.wire.errors import ErrorCode
 from tests.docs.blocks import ROOT
-from tools.site import contents, reference
+from tools.site import contents, redirects, reference
 
 
-def test_the_reference_comes_from_the_code() -> None:
-    pages = reference.pages_of_the_site()
-    assert "Usage: quorumlog log dump" in pages["docs/reference/commands.md"]
-    assert "## NOT_ENOUGH_REPLICAS\n\n- " in pages["docs/reference/messages.md"]
-    assert "::: quorumlog.clients.retries.handler.Handler" in pages["docs/reference/python.md"]
+def test_the_messages_come_from_the_code() -> None:
+    assert "## NOT_ENOUGH_REPLICAS\n\n- " in reference.pages_of_the_site()["docs/reference/messages.md"]
 
 
+def test_an_old_address_leads_to_the_page_that_has_its_heading_now() -> None:
+    forwarding = redirects.pages(ROOT)
+    assert '<a href="features/cdc.html">' in forwarding["docs/cdc.html"]
+    assert '"#checking-tables": "reference/cdc.html"' in forwarding["docs/cdc.html"]
+    assert '<a href="../guides/testing.html">' in forwarding["docs/tutorials/faults.html"]
+    assert [old for old in redirects.MOVED if (ROOT / "docs" / old).exists()] == []
+
+
+def test_each_page_has_a_place_in_the_navigation() -> None:
+    sections = {
+        title: pages for section in contents.navigation(ROOT, contents.files_of(ROOT)) for title, pages in section.items()
+    }
+    assert [page for page in sections.get("More", []) if page.startswith("docs/")] == []
+
+
+@pytest.mark.slow
 def test_the_generated_pages_are_current() -> None:
     """`python -m tools.site.reference` renews them."""
     pages = reference.pages_of_the_repository()
     assert {path: (ROOT / path).read_text(encoding="utf-8") for path in pages} == pages
+    assert "Usage: quorumlog log dump" in pages["docs/reference/commands.md"]
+    assert "class Handler" in pages["docs/reference/python.md"]
     assert "| Fetch (1) | 4-" in pages["docs/reference/apis.md"]
     assert "| `quorumlog.connect.outbox` | `add`, " in pages["docs/reference/public-api.md"]
 

@@ -17,15 +17,16 @@ from tests.docs.blocks import ROOT, TUTORIALS, follow
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
 
 DOCS = ROOT / "docs"
-WITHOUT_DOWNLOADS = [page for page in TUTORIALS if "pip install" not in page.read_text()]  # `make tutorials` follows all
+WITHOUT_DOWNLOADS = [page for page in TUTORIALS if page.stem != "streams"]  # `make tutorials` follows all
 ONLY_OUR_PLUGIN = {"PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1", "PYTEST_PLUGINS": "quorumlog.testing.plugin"}  # saves seconds
 
 
 @pytest.mark.process
-def test_the_five_minute_start(tmp_path: Path) -> None:
-    ports = ReservedPorts(3)
+@pytest.mark.parametrize("guide", ["start.md", pytest.param("operate.md", marks=pytest.mark.nightly)])
+def test_a_guide_that_starts_the_development_cluster(guide: str, tmp_path: Path) -> None:
+    ports = ReservedPorts(4)
     free = {"9092": ports.base_port, "9292": ports.base_port + 200, "19080": ports.base_port + 99}
-    page = (DOCS / "guides" / "start.md").read_text().replace("up --detach", "up --detach --base-port 9092 --console-port 19080")
+    page = (DOCS / "guides" / guide).read_text().replace("up --detach", "up --detach --base-port 9092 --console-port 19080")
     # Without the address, the commands would prefer a cluster that the developer runs at 19092.
     variables = {
         "XDG_STATE_HOME": str(tmp_path),
@@ -33,11 +34,9 @@ def test_the_five_minute_start(tmp_path: Path) -> None:
     }
     try:
         follow(re.sub(r"\b(9092|9292|19080)\b", lambda port: str(free[port[0]]), page), tmp_path, variables)
-    except BaseException:
+    finally:
         down = [sys.executable, "-m", "quorumlog.cli.main", "local", "down", "--dir", "quorumlog/local"]
         subprocess.run(down, cwd=tmp_path, check=False, timeout=60)
-        raise
-    finally:
         ports.release()
 
 

@@ -1,4 +1,4 @@
-"""Reads a row by the rules of docs/features/capture.md, without the capture's code. The names of fields must not contain `_`."""
+"""Reads a row by the rules of docs/reference/capture.md, without the capture's code. The names of fields must not contain `_`."""
 
 import json
 from decimal import Decimal

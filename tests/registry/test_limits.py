@@ -1,4 +1,4 @@
-"""The limits in docs/features/schemas.md: a schema at a limit can be used, and one beyond it is refused in plain words."""
+"""The limits in docs/reference/limits.md: a schema at a limit can be used, and one beyond it is refused in plain words."""
 
 import json
 

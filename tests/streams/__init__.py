@@ -7,5 +7,5 @@
     python -m tests.streams --peer kafka             the same on Apache Kafka itself
     python -m tests.streams --quick                  a few thousand lines, one kill
 
-What they wrote, read with read_committed, must be what a batch computation over the same lines says: docs/features/streams.md.
+What they wrote, read with read_committed, must be what a batch computation over the same lines says: docs/reference/streams.md.
 """

@@ -1,4 +1,4 @@
-"""Counts the requests to the object store with default settings. docs/features/tiered-storage.md has the table.
+"""Counts the requests to the object store with default settings. docs/reference/tiered-storage.md has the table.
 
 python -m tests.tiering.cost
 """

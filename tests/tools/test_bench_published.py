@@ -32,7 +32,7 @@ def data_of(row, unit, ours, theirs) -> Data:
     return Data(PUBLISHED.runs, figures)
 
 
-@pytest.mark.parametrize("name", [pages.PAGE, pages.README, pages.MODULE])
+@pytest.mark.parametrize("name", [*pages.PARTS, pages.MODULE])
 @pytest.mark.slow
 def test_a_file_agrees_with_the_data(name) -> None:
     assert (pages.ROOT / name).read_text(encoding="utf-8") == pages.texts(PUBLISHED)[name], "run: make bench ARGS=render"
@@ -55,7 +55,7 @@ def test_the_readme_has_medians_and_names_a_row_in_which_kafka_is_ahead() -> Non
     values = [9000, 1000, 2040], [4080, 5000, 3000]
     data = data_of(rows.CONSUME, RECORDS_S, *values)
     assert rows.headlines(data).endswith("\n| One consumer, records of 1 KiB | 2,000 records/s | 4,100 records/s |")
-    assert rows.table(data).endswith("| 2,040 (1,000 to 9,000) | 4,080 (3,000 to 5,000) | 0.50 |")
+    assert rows.table(data, rows.labels(data)).endswith("| 2,040 (1,000 to 9,000) | 4,080 (3,000 to 5,000) | 0.50 |")
     other = data_of(("throughput", "100 B, one producer", "rate"), RECORDS_S, *values)
     assert rows.headlines(other).endswith("Other rows in which Kafka is ahead: Produce 100 bytes, one producer.")
 
@@ -72,7 +72,7 @@ def test_the_readme_has_medians_and_names_a_row_in_which_kafka_is_ahead() -> Non
 )
 def test_a_saturated_system_gives_no_ratio(ours, theirs, ratio, is_kafka_ahead) -> None:
     data = data_of(rows.LATENCY, MS, [ours] * 3, [theirs] * 3)
-    assert f"| {ratio} |" in rows.table(data)
+    assert f"| {ratio} |" in rows.table(data, rows.labels(data))
     assert rows.kafka_is_ahead(data.figures, data.key(*rows.LATENCY)) == is_kafka_ahead
     assert ("does not keep up" in rows.headlines(data)) == ratio.startswith("none")
     assert bool(targets.judged(data.figures)) != ratio.startswith("none")
@@ -80,7 +80,9 @@ def test_a_saturated_system_gives_no_ratio(ours, theirs, ratio, is_kafka_ahead) 
 
 def test_generated_order_lines_are_not_called_real() -> None:
     data = data_of(("throughput", "order lines by key", "rate"), RECORDS_S, [1], [1])
-    assert "generated order lines" in rows.table(replace(data, runs=[{"workloads": ["throughput"], "order lines": "made up"}]))
+    assert "generated order lines" in rows.table_of_the_rest(
+        replace(data, runs=[{"workloads": ["throughput"], "order lines": "made up"}])
+    )
 
 
 def test_each_row_is_published_with_enough_values() -> None:
@@ -197,7 +199,7 @@ def test_a_peer_that_gave_up_in_most_rounds_has_a_row_that_says_so(values) -> No
     data = data_of(rows.LATENCY, MS, [1, 1, 1], values)
     for round_ in (2, 3):
         data.figures.add("latency", KAFKA, round_, [GAVE_UP])
-    assert "| none: Kafka does not keep up |" in rows.table(data)
+    assert "| none: Kafka does not keep up |" in rows.table(data, rows.labels(data))
     assert "| 1 ms | does not keep up |" in rows.headlines(data)
 
 

@@ -5,7 +5,13 @@ import re
 from pathlib import Path
 
 HOME, INDEX = "README.md", "docs/README.md"
-OVERVIEWS = {"ARCHITECTURE.md": "docs/architecture/"}
+OVERVIEWS = {
+    "ARCHITECTURE.md": "docs/architecture/",
+    "docs/development/README.md": "docs/development/",
+    "docs/features/README.md": "docs/features/",
+    "docs/operations/README.md": "docs/operations/",
+    "docs/reference/README.md": "docs/reference/",
+}
 LINK = re.compile(r"\]\((?!\w+:)([^)#\s]+)")
 
 
@@ -35,7 +41,7 @@ def _pages_below(root: Path, overview: str, pages: list[str]) -> list[str]:
     if overview not in OVERVIEWS:
         return []
     ordered = dict.fromkeys([*_links(overview, (root / overview).read_text()), *pages])
-    return [page for page in ordered if page.startswith(OVERVIEWS[overview])]
+    return [page for page in ordered if page.startswith(OVERVIEWS[overview]) and page != overview]
 
 
 def _links(page: str, text: str) -> list[str]:

@@ -1,24 +1,19 @@
-"""The pages of the reference that come from the code. Short ones are in the repository, and long ones only in the site."""
+"""The pages of the reference that come from the code."""
 
 import ast
-import inspect
 import re
 import textwrap
 from collections import defaultdict
 from collections.abc import Iterator
 from importlib import import_module
 
-import click
-
-from quorumlog.cli.main import quorumlog
-from quorumlog.node.__main__ import USERS_NAMES
-from quorumlog.node.__main__ import main as node_program
 from quorumlog.node.api_table import API_TABLE
 from quorumlog.wire.catalogue import api_name, known_apis
 from tests.docs.blocks import ROOT
 from tools.public_api import PUBLIC_MODULES
+from tools.site import commands, python_api
 
-HELP_WIDTH, PAGE_WIDTH = 90, 130
+PAGE_WIDTH = 130
 
 
 APIS_HEAD = """# Kafka APIs
@@ -38,19 +33,23 @@ PUBLIC_API_HEAD = """# Public Python API
 
 These names are public: later versions keep them, with their methods, attributes and arguments. **All other modules and names
 are private**, also those without a leading underscore, and may change in any version. Do not construct classes such as `Topics`;
-use the attributes of `Admin`. `help()` and the site that is built from these pages describe each name.
+use the attributes of `Admin`. `help()` and [the Python API](python.md) describe each name.
 """
 
 
 def pages_of_the_repository() -> dict[str, str]:
     """Return the Markdown of the generated pages that are committed, by their paths."""
-    return {"docs/reference/apis.md": apis_page() + "\n", "docs/reference/public-api.md": public_api_page() + "\n"}
+    return {
+        "docs/reference/apis.md": apis_page() + "\n",
+        "docs/reference/public-api.md": public_api_page() + "\n",
+        "docs/reference/commands.md": commands.page(),
+        "docs/reference/python.md": python_api.page(),
+    }
 
 
 def pages_of_the_site() -> dict[str, str]:
-    """The Markdown of each, by its name."""
-    pages = {"commands": _commands, "python": _python, "messages": _errors}
-    return {f"docs/reference/{name}.md": "\n".join(lines()) for name, lines in pages.items()}
+    """Return the Markdown of the generated pages that only the site has, by their paths."""
+    return {"docs/reference/messages.md": "\n".join(_errors())}
 
 
 def apis_page() -> str:
@@ -74,24 +73,6 @@ def public_api_page() -> str:
     return "\n".join(lines)
 
 
-def _commands() -> Iterator[str]:
-    yield "# Commands\n"
-    context = click.Context(quorumlog, info_name="quorumlog", terminal_width=HELP_WIDTH)
-    of_node = {name: node_program.get_command(context, own_name) for own_name, name in USERS_NAMES.items()}
-    for name in quorumlog.list_commands(context):
-        yield from _help_texts(of_node.get(name) or quorumlog.get_command(context, name), name, context)
-
-
-def _help_texts(command: click.Command | None, name: str, parent: click.Context) -> Iterator[str]:
-    assert command is not None, name
-    context = click.Context(command, info_name=name, parent=parent)
-    words = context.command_path.split()
-    yield f"{'#' * len(words)} {' '.join(words[1:])}\n\n```text\n{command.get_help(context)}\n```\n"
-    if isinstance(command, click.Group):
-        for child in command.list_commands(context):
-            yield from _help_texts(command.get_command(context, child), child, context)
-
-
 def _errors() -> Iterator[str]:
     yield "# Error messages\n\n`…` stands for names and numbers. Messages that the code assembles in several steps are missing."
     messages: defaultdict[str, set[str]] = defaultdict(set)
@@ -111,17 +92,6 @@ def _text_of(message: ast.expr) -> str:
     if isinstance(message, ast.JoinedStr):
         return "".join(_text_of(part) for part in message.values)
     return str(message.value) if isinstance(message, ast.Constant) else "…"
-
-
-def _python() -> Iterator[str]:
-    """Instructions for mkdocstrings."""
-    yield "# Python API\n\nOnly the names on this page are [public](public-api.md).\n"
-    for module in map(import_module, PUBLIC_MODULES):
-        yield f"## {module.__name__}\n"
-        for name in module.__all__:
-            value = getattr(module, name)
-            is_definition = inspect.isclass(value) or inspect.isfunction(value)
-            yield f"::: {value.__module__ if is_definition else module.__name__}.{name}\n"
 
 
 if __name__ == "__main__":

@@ -27,7 +27,7 @@ SETTINGS = (
     {"segment.ms": None},
 )
 STAMPED = {"message.timestamp.type": "LogAppendTime"}
-FILL_PAUSE_S, KNOWN_AFTER_S = 0.1, 2.0  # docs/features/tenants.md promises the second
+FILL_PAUSE_S, KNOWN_AFTER_S = 0.1, 2.0  # docs/reference/tenants.md promises the second
 SETTLE_WITHIN_S = 30.0
 
 

@@ -8,5 +8,5 @@
     trial.py       a run with kills:    python -m tests.streams --engine debezium-postgres
     measure.py     a run without kills: python -m tests.streams.pipelines.measure
 
-See docs/features/streams.md.
+See docs/reference/streams.md.
 """

@@ -28,7 +28,7 @@ EVENTS: Settings = {
     "topic.creation.default.partitions": str(PARTITIONS),
     "topic.creation.default.replication.factor": "3",
 }
-ROUTER: Settings = {  # as in docs/features/outbox.md
+ROUTER: Settings = {  # as in docs/reference/outbox.md
     "transforms": "outbox",
     "transforms.outbox.type": "io.debezium.transforms.outbox.EventRouter",
     "transforms.outbox.route.topic.replacement": "${routedByValue}",

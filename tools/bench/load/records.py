@@ -25,5 +25,5 @@ def keyed(lines: str | None) -> Iterator[Messages]:
 
 
 def real_lines() -> str | None:
-    """The file of real order lines, or None if the environment names none. docs/benchmarks.md says where it comes from."""
+    """The file of real order lines, or None if the environment names none. docs/development/figures.md names its source."""
     return os.environ.get(REAL_EVENTS) or None

@@ -13,7 +13,12 @@ from tools.bench.targets import KAFKA
 ROOT = Path(__file__).resolve().parents[3]
 DATA, PLOT, MODULE = "docs/benchmarks/figures.json", "docs/benchmarks/ratios.svg", "admin/measured.py"
 PAGE, README, CAPACITY = "docs/benchmarks.md", "README.md", "docs/reference/capacity.md"
-PARTS = {PAGE: {"table": rows.table, "machine": rows.machine, "costs": rows.costs}, README: {"headlines": rows.headlines}}
+DETAILS = "docs/development/figures.md"
+PARTS = {
+    README: {"headlines": rows.headlines},
+    PAGE: {"table": rows.main_table, "machine": rows.hardware_and_versions},
+    DETAILS: {"table": rows.table_of_the_rest, "machine": rows.machine, "costs": rows.costs},
+}
 EXAMPLE = "capacity --rate 50MB/s --partitions 3000 --replication-factor 3 --retention 7d"
 
 

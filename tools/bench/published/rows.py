@@ -19,6 +19,7 @@ P50, P99 = "acknowledged, p50", "acknowledged, p99"
 
 ORDINARY_CPU = ("ordinary", "* records/s", ordinary.CPU)
 ORDINARY_LATENCY = ("ordinary", "* records/s", f"{DELIVERED}, p50")
+SMALL_BATCH = ("batches", batches.SMALL_CASE, batches.PER_BATCH)
 PRODUCE = ("throughput", "1 KiB, one producer", "rate")
 CONSUME = ("consuming", "from the page cache", "rate")
 LATENCY = ("latency", "100 records/s", P50)
@@ -42,9 +43,9 @@ ROWS = {
     ("sustained", ordinary.UNDER_LIMIT, SUSTAINED): "Ordinary load: highest rate with a {case}",
     ("idling", ordinary.IDLE_CLIENTS, ordinary.CPU): "300 idle partitions with their clients: CPU time",
     ("idling", ordinary.NO_CLIENT, ordinary.CPU): "300 idle partitions without clients: CPU time",
-    ("batches", batches.SMALL_CASE, batches.PER_BATCH): "CPU time per batch of {case}",
+    SMALL_BATCH: "CPU time per batch of {case}",
     ("lone", batches.LONE_CASE, batches.NET): "CPU time for a lone record, without idling",
-    ("lone", batches.LONE_CASE, batches.TO_FLOOR): "That time, divided by that of a minimal Python program",
+    ("lone", batches.LONE_CASE, batches.TO_FLOOR): "CPU time for a lone record, relative to a minimal Python program",
     ("writes", batches.FULL_CASE, batches.DEVICE_WRITES): "Device writes per batch of {case}",
     ("writes", batches.SMALL_CASE, batches.DEVICE_WRITES): "Device writes per batch of {case}, 20 in a request",
     ("neighbour", ordinary.BESIDE, ordinary.SLOWDOWN): "Ordinary load: p99 {case}, divided by p99 alone",
@@ -54,7 +55,7 @@ ROWS = {
     ("throughput", "100 B, one producer", "rate"): "Produce 100 bytes, one producer",
     ("throughput", "order lines by key", "rate"): "Produce {lines} order lines by key",
     ("encryption", encryption.TLS, "rate"): "Produce 1 KiB with TLS between the nodes",
-    ("encryption", encryption.TLS, encryption.RATIO): "That rate, divided by the rate without TLS",
+    ("encryption", encryption.TLS, encryption.RATIO): "Rate with TLS between the nodes, relative to the rate without",
     CONSUME: "Consume 1 KiB, one consumer",
     ("consuming", "4 consumers and a producer", "rate"): "Consume 1 KiB, four consumers beside a producer",
     LATENCY: "Latency at 100 single records/s, p50",
@@ -87,6 +88,7 @@ ROWS = {
 HEADLINES = {
     ORDINARY_CPU: "300 partitions, three groups, {case}: CPU time",
     ORDINARY_LATENCY: "The same load: time to the consumer, p50",
+    SMALL_BATCH: "Small batches over 99 partitions: CPU time for each",
     PRODUCE: "One producer, records of 1 KiB",
     CONSUME: "One consumer, records of 1 KiB",
     LATENCY: "Time to an acknowledgment at 100 records/s, p50",
@@ -105,11 +107,25 @@ def labels(data: Data) -> dict[Key, str]:
     return {key: label.format(lines=lines, case=key[1]) for row, label in ROWS.items() if (key := data.key(*row))}
 
 
-def table(data: Data) -> str:
+def headline_labels(data: Data) -> dict[Key, str]:
+    """Return the rows for users that have data."""
+    return {key: label.format(case=key[1]) for row, label in HEADLINES.items() if (key := data.key(*row))}
+
+
+def main_table(data: Data) -> str:
+    return table(data, headline_labels(data))
+
+
+def table_of_the_rest(data: Data) -> str:
+    shown = headline_labels(data)
+    return table(data, {key: label for key, label in labels(data).items() if key not in shown})
+
+
+def table(data: Data, row_labels: dict[Key, str]) -> str:
     figures = data.figures
     rows = [
         [label, key[3].name, *(_values(figures, key, name) for name in NAMES), _ratio(figures, key)]
-        for key, label in labels(data).items()
+        for key, label in row_labels.items()
     ]
     lines = ["| Figure | Unit | quorumlog | Kafka | quorumlog / Kafka |", "|---|---|--:|--:|--:|"]
     lines += [f"| {' | '.join(row)} |" for row in rows]
@@ -142,7 +158,7 @@ def kafka_is_ahead(figures: Figures, key: Key) -> bool:
 
 def headlines(data: Data) -> str:
     """A small table for the README. Other rows in which Kafka is ahead are named below it."""
-    shown = {key: label.format(case=key[1]) for row, label in HEADLINES.items() if (key := data.key(*row))}
+    shown = headline_labels(data)
     lines = ["| | quorumlog | Kafka |", "|---|--:|--:|"]
     lines += [f"| {label} | {' | '.join(_rounded(data.figures, key, name) for name in NAMES)} |" for key, label in shown.items()]
     if ahead := [label for key, label in labels(data).items() if key not in shown and kafka_is_ahead(data.figures, key)]:
@@ -157,6 +173,16 @@ def _rounded(figures: Figures, key: Key, name: str) -> str:
     if (median := figures.median(key, name)) is None:
         return ""
     return f"{float(f'{median:.2g}'):,.10g} {key[3].name}"
+
+
+def hardware_and_versions(data: Data) -> str:
+    """Return a line for each machine and version with which a part was measured."""
+    lines = set()
+    for run in data.runs:
+        ours, kafka = (run["contestants"][name]["version"].partition(" ")[0] for name in (OURS, KAFKA))
+        hardware = ", ".join(run["machine"][part] for part in ("processor", "memory", "disk"))
+        lines.add(f"- quorumlog {ours} and Apache Kafka {kafka}, on {hardware}")
+    return "\n".join(sorted(lines))
 
 
 def machine(data: Data) -> str:
