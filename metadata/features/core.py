@@ -39,7 +39,7 @@ LINEAGES = StateKind(
     needs=(TOPICS,),
     mirror=INCLUDED,
     bucket=CARRIED,
-    files=Handling(CopyOutcome.OWN, "positions outside the cluster become invalid"),
+    files=Handling(CopyOutcome.OWN, "offsets that are stored outside the cluster become invalid"),
     translation="A topic from a mirror or a bucket remembers the original's id, and up to which offsets their records agree.",
 )
 
@@ -68,7 +68,7 @@ ACLS = StateKind(
     stored_in=("AclRecord",),
     # An ACL for all users must not open a tenant's topics. ACLs can also take a permission from the user who restores them.
     needs=(TOPICS, TENANT_STATE, GROUP_SETTINGS),
-    mirror=carried("with `--rules`; with `--acls`, those of the mirrored topics and groups"),
+    mirror=carried("with `--rules`, those of topics, groups and transactional ids; with `--acls`, only of what is mirrored"),
     bucket=CARRIED,
     files=carried("with `--rules`"),
     translation=None,
@@ -119,7 +119,7 @@ CLIENTS = StateKind(
 )
 
 NODES = StateKind(
-    name="nodes, the places of replicas, and the level",
+    name="nodes, replica assignments, and the level",
     stored_in=(
         *("BrokerRecord", "BrokerChange", "UnregisterBroker", "ProbationRecord"),
         *("PartitionRecord", "PartitionChange", "LevelRecord"),

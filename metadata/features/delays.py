@@ -58,7 +58,7 @@ DELAYS = Declaration(
     switch=Switch(f"{DELAY_ENABLE}=true", lambda topic: bool(topic.value(ENABLE)), {DELAY_ENABLE: "false"}),
     state="records that still wait",
     conflicts={
-        INTERNAL: "the nodes read each record of such a topic at once",
+        INTERNAL: "the nodes act on each record of an internal topic as soon as it is written",
         MIRRORS: Until(DISASTER_RECOVERY, "the mirror would not copy the records that wait"),
         TIERS: Until(DISASTER_RECOVERY, "the object store would not get the records that wait"),
     },

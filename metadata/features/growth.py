@@ -28,7 +28,7 @@ SETTINGS = (
 )
 
 GROWTHS = StateKind(
-    name="growths in order",
+    name="partitions added with `--keep-order`",
     stored_in=tuple(setting.name for setting in SETTINGS),
     needs=(TOPICS,),
     mirror=INCLUDED,

@@ -7,7 +7,7 @@ from .declaration import Declaration, Switch
 NAMES = sorted((*INTERNAL_TOPICS, SCHEMAS_TOPIC))
 
 INTERNAL = Declaration(
-    name="the state of the cluster",
+    name="internal topics",
     level=FIRST,
     settings=(),
     switch=Switch(f"the topic is one of {', '.join(NAMES)}", lambda topic: topic.name in NAMES, {}),

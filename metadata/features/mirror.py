@@ -21,7 +21,7 @@ MIRRORS = Declaration(
     settings=(),
     switch=Switch("a mirror copies the topic", lambda topic: topic.name in topic.image.mirrored, {}),
     state=None,
-    conflicts={TIERS: "a copy must begin where its source does, and not where its object store does"},
+    conflicts={TIERS: "the source's retention decides what a mirror deletes"},
     downgrade=Downgrade(lambda image: image.mirror_configs, "end and delete the mirrors"),
     state_kinds=(MIRROR_STATE,),
 )

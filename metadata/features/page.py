@@ -17,8 +17,7 @@ A topic can have any features together, except for these pairs:
 """
 
 OLDER_LEVELS_HEAD = """
-*The state of the cluster* means internal topics such as `__consumer_offsets`. The nodes act on each of their records as soon as
-it is written, so none can be delayed. *Growth in order* means [adding partitions with `--keep-order`](../features/growth.md).
+*Growth in order* means [adding partitions with `--keep-order`](../features/growth.md).
 
 A new cluster allows the following pairs. An upgraded cluster refuses them until you
 [raise its level](../operations/upgrades.md#levels):
@@ -47,11 +46,13 @@ STATE_KINDS_HEAD = """
 ## What travels
 
 The table says what reaches the destination of a [mirror](../features/mirror.md), a
-[restore from a bucket](tiered-storage.md#restore-a-cluster) and a [file backup](../features/backup.md),
-from level 4 on. The commands name
-each thing that is **left behind**, if the cluster has it. Records get new offsets when a file backup is restored, so the restore
-*translates* stored offsets: they point to the same records as before.
-The *lineage* of a topic lists the former topics whose offsets it continues, so that stored positions stay valid.
+[restore from a bucket](tiered-storage.md#restore-a-cluster) and a [file backup](../features/backup.md), from level 4 on.
+The commands name each thing that is **left behind**, if the cluster has it. They do not name state that is *not copied*,
+because each cluster has its own.
+
+Records get new offsets when a file backup is restored, so the restore *translates* stored offsets: they point to the same
+records as before. The *lineage* of a topic lists the former topics whose offsets it continues, so that stored positions
+stay valid.
 
 | State | Mirror | Bucket | File backup | Offsets and topic ids |
 |---|---|---|---|---|
@@ -60,7 +61,7 @@ WORDS = {
     CopyOutcome.INCLUDED: "carried",
     CopyOutcome.CARRIED: "carried",
     CopyOutcome.LEFT: "**left behind**",
-    CopyOutcome.OWN: "the destination's own",
+    CopyOutcome.OWN: "not copied",
 }
 
 

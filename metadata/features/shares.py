@@ -38,7 +38,7 @@ SHARE_POSITIONS = StateKind(
     bucket=CARRIED,
     files=carried("from the oldest unfinished record on"),
     translation=(
-        "They get the new topic id. A position beyond the copied records is lowered to their end. "
+        "A position refers to the copy of its topic. A position beyond the copied records is lowered to their end. "
         "A file backup translates the positions."
     ),
 )
@@ -77,13 +77,13 @@ PAUSES_AND_PURGES = Declaration(
 )
 
 REPLAY_NOTES = StateKind(
-    name="dead-letter records, and the notes of their replays",
+    name="dead-letter records, and which of them were replayed",
     stored_in=(TAKES_DEAD_LETTERS,),
     needs=(TOPICS,),
     mirror=INCLUDED,
     bucket=INCLUDED,
     files=INCLUDED,
-    translation="A file backup translates the offsets in the notes.",
+    translation="A file backup translates the offsets that identify the replayed records.",
 )
 
 DEAD_LETTERS = Declaration(
@@ -112,10 +112,10 @@ SUBSCRIPTION_STATE = StateKind(
     name="push subscriptions",
     stored_in=("subscription",),
     needs=(TOPICS, SHARE_POSITIONS),
-    mirror=carried("with `--groups`; paused"),
+    mirror=carried("with `--groups`; paused. When a standby takes over, it resumes those that ran at the source"),
     bucket=carried("paused"),
     files=carried("paused"),
-    translation="They get the new topic id.",
+    translation="A subscription refers to the copy of its topic.",
 )
 
 _ROTATE = not_carried("run `quorumlog subscriptions rotate NAME`, and then `resume`")
