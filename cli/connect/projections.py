@@ -9,6 +9,7 @@ import click
 from quorumlog.cli.aliases import AliasedGroup
 from quorumlog.cli.options import confirm_removal, removal_options
 from quorumlog.cli.output import output_option, print_rows
+from quorumlog.cli.running import how_to_install
 
 if TYPE_CHECKING:
     from sqlalchemy import Engine

@@ -2,6 +2,7 @@
 
 import configparser
 import importlib
+import re
 import shutil
 import subprocess
 import sys
@@ -22,7 +23,7 @@ pytestmark = pytest.mark.slow
 def wheel(tmp_path_factory: pytest.TempPathFactory) -> Iterator[zipfile.ZipFile]:
     """The wheel, built from a copy of the sources so that the build leaves nothing in the working tree."""
     source, target = tmp_path_factory.mktemp("source"), tmp_path_factory.mktemp("wheel")
-    for package in PACKAGES:
+    for package in [*PACKAGES, "deploy"]:
         shutil.copytree(ROOT / package, source / package, ignore=shutil.ignore_patterns("__pycache__"))
     for name in ("pyproject.toml", "README.md", "LICENSE"):
         shutil.copy(ROOT / name, source / name)
@@ -51,7 +52,12 @@ def installed_name(path: Path) -> str:
 def test_only_one_top_level_package(wheel: zipfile.ZipFile) -> None:
     """Installing puts no package called node or cli into anyone's site-packages."""
     top_level = {name.split("/")[0] for name in wheel.namelist()}
-    assert {name for name in top_level if not name.endswith(".dist-info")} == {"quorumlog"}
+    assert {name for name in top_level if not name.endswith((".dist-info", ".data"))} == {"quorumlog"}
+
+
+def test_the_wheel_has_the_files_that_the_guide_to_production_installs(wheel: zipfile.ZipFile) -> None:
+    named = set(re.findall(r"share/quorumlog/[\w/.]+", (ROOT / "docs" / "guides" / "production.md").read_text()))
+    assert named and named <= {name.partition(".data/data/")[2] for name in wheel.namelist()}
 
 
 def test_every_source_file_is_shipped(wheel: zipfile.ZipFile) -> None:

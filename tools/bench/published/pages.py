@@ -48,6 +48,7 @@ def render(root: Path) -> list[Path]:
         (root / name).parent.mkdir(parents=True, exist_ok=True)
         (root / name).write_text(text, encoding="utf-8")
     capacity = replaced((ROOT / CAPACITY).read_text(encoding="utf-8"), "example", _example())
+    (root / CAPACITY).parent.mkdir(exist_ok=True)
     (root / CAPACITY).write_text(capacity, encoding="utf-8")
     compared = {key: label for key, label in rows.labels(data).items() if data.figures.ratio(key, KAFKA)}
     plot.draw_panels(data.figures, KAFKA, {"Times better than Kafka": compared}, root / PLOT)
