@@ -4,6 +4,7 @@
     make clients ONLY=java,kafkajs               these clients only
     make clients ARGS="-k unusual"               only the unusual logs (tails/), which clients in Go also read
     make clients ARGS=--secure                   clients use TLS and a password, and have their permissions from ACLs
+    make clients ARGS=--old                      the oldest common versions of librdkafka and the Java client (old/)
     python -m tests.clients --peer kafka         the same against Apache Kafka itself: what fails there is a wrong scenario
     python -m tests.clients --write              and replace the results in the docs
     python -m tests.clients.kafka_peer           just start Apache Kafka (three nodes) and print its bootstrap servers;

@@ -9,20 +9,21 @@ from contextlib import ExitStack
 from pathlib import Path
 
 from tests.clients.cache import LackingError
-from tests.clients.catalogue import CLIENTS, ONLY_TAILING
+from tests.clients.catalogue import CLIENTS, OLD_CLIENTS, ONLY_TAILING, PROGRAMS
 from tests.clients.driver import Client
-from tests.clients.matrix import BEGIN_SECURED, Cell, Matrix, Outcome, write_tables
+from tests.clients.matrix import BEGIN_OLD, BEGIN_SECURED, Cell, Matrix, Outcome, write_tables
 from tests.clients.peers import PEERS
 from tests.clients.run import TOOLS, Programs, find_tools, report, run_faults, run_scenarios, run_tools, stalling
 from tests.clients.tails.run import run_tails
 
 DOCS = Path(__file__).parents[2] / "docs"
-NAMES = [*CLIENTS, *ONLY_TAILING, *TOOLS]
+NAMES = [*PROGRAMS, *TOOLS]
 
 
 def arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="python -m tests.clients", description=__doc__)
     parser.add_argument("--only", default="", help=f"of {','.join(NAMES)}")
+    parser.add_argument("--old", action="store_true", help="the oldest common librdkafka and Java client instead")
     parser.add_argument("--peer", choices=PEERS, default="quorumlog", help="the cluster that they talk to")
     parser.add_argument("--secure", action="store_true", help="clients use TLS and a password, and need permissions")
     parser.add_argument(
@@ -51,11 +52,11 @@ def start(programs: Programs, names: list[str], stack: ExitStack) -> tuple[list[
 
 def main() -> int:
     chosen = arguments()
-    only = [name for name in chosen.only.split(",") if name]
+    only = list(OLD_CLIENTS) if chosen.old else [name for name in chosen.only.split(",") if name]
     if unknown := set(only) - set(NAMES):
         print(f"no such client: {', '.join(sorted(unknown))}; there are {', '.join(NAMES)}", file=sys.stderr)
         return 2
-    names = [name for name in CLIENTS if not only or name in only]
+    names = [name for name in CLIENTS | OLD_CLIENTS if name in (only or CLIENTS)]
     tool_names = [name for name in TOOLS if not only or name in only]
     tailing_names = [name for name in ONLY_TAILING if (not only or name in only) and not chosen.secure]
     words = chosen.scenario.split(",")
@@ -89,7 +90,9 @@ def main() -> int:
         for table, clients in tables:
             table.show(clients)
     if chosen.write:
-        if chosen.secure:
+        if chosen.old:
+            write_tables(DOCS / "development" / "old-and-tuned-clients.md", [matrix.summary(names)], BEGIN_OLD)
+        elif chosen.secure:
             write_tables(DOCS / "compatibility.md", [matrix.summary([*names, *tool_names])], BEGIN_SECURED)
         else:
             write_tables(DOCS / "development" / "clients.md", [table.markdown(clients) for table, clients in tables])

@@ -3,11 +3,14 @@
 import json
 import sys
 from collections.abc import Callable, Mapping, Sequence
+from functools import partial
+from pathlib import Path
 
 from tests.clients import cache
 from tests.clients.access import Access
 
 Command = Sequence[str]
+OLD = cache.HERE / "old"
 JVM = ("-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xshare:auto", "-Xmx512m")
 QUIET = "-Dorg.slf4j.simpleLogger.defaultLogLevel=error"
 
@@ -17,9 +20,14 @@ def _python(module: str, settings: Callable[[Access], Mapping[str, str]]) -> Cal
     return lambda access: [*command, access.bootstrap_servers, json.dumps(settings(access))]
 
 
-def _java(access: Access) -> Command:
+def _old_librdkafka(access: Access) -> Command:
+    program = [cache.python(OLD / "requirements.txt"), "-m", "tests.clients.programs.python_confluent_old"]
+    return [*program, access.bootstrap_servers, json.dumps(access.librdkafka)]
+
+
+def _java(access: Access, jars: Path = cache.JAVA) -> Command:
     where = [access.bootstrap_servers, json.dumps(access.java)]
-    return [cache.java(), *JVM, QUIET, "-cp", f"{cache.java_classes()}:{cache.classpath()}", "Client", *where]
+    return [cache.java(), *JVM, QUIET, "-cp", f"{cache.java_classes()}:{cache.classpath(jars)}", "Client", *where]
 
 
 def _kafkajs(access: Access) -> Command:
@@ -40,3 +48,5 @@ CLIENTS: dict[str, Callable[[Access], Command]] = {
     "kafkajs": _kafkajs,
 }
 ONLY_TAILING = {name: _go(name) for name in ("franz-go", "sarama", "shopify-sarama", "kafka-go")}  # they take part only in tails/
+OLD_CLIENTS = {"old-librdkafka": _old_librdkafka, "old-java": partial(_java, jars=OLD)}  # the oldest that are still common
+PROGRAMS = CLIENTS | ONLY_TAILING | OLD_CLIENTS

@@ -129,6 +129,11 @@ class Client:
         self.call("join", member=member, group=group, topics=topics, protocol=protocol, **how)
         return self.members[member]
 
+    def tail(self, member: str, topic: str, bootstrap: str, **how: Any) -> Member:
+        self.members[member] = Member(member)
+        self.call("tail", member=member, topic=topic, bootstrap=bootstrap, **how)
+        return self.members[member]
+
     def kill(self) -> None:
         self._process.kill()
         self._process.wait()

@@ -31,6 +31,7 @@ SIGNS = {Outcome.PASSED: "passed", Outcome.FAILED: "**failed**", Outcome.NOT_SUP
 COLOURS = {Outcome.PASSED: "green", Outcome.FAILED: "bold red", Outcome.NOT_SUPPORTED: "dim", Outcome.NOT_RUN: "yellow"}
 WIDTH = 150  # where there is no terminal
 BEGIN, END = "<!-- written by `make clients ARGS=--write`: do not edit -->\n", "<!-- end -->\n"
+BEGIN_OLD = '<!-- written by `make clients ARGS="--old --write"`: do not edit -->\n'
 BEGIN_SECURED = '<!-- written by `make clients ARGS="--secure --write"`: do not edit -->\n'
 
 

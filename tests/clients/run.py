@@ -14,16 +14,17 @@ from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
-from confluent_kafka import ConsumerGroupTopicPartitions, ElectionType
+from confluent_kafka import ElectionType
 
 from tests.clients import tool_faults, tool_security, tools
 from tests.clients.cache import LackingError, kafka_version
-from tests.clients.catalogue import CLIENTS, ONLY_TAILING
+from tests.clients.catalogue import PROGRAMS
 from tests.clients.driver import Client, NotSupported
 from tests.clients.matrix import Cell, Outcome
 from tests.clients.peers import Peer
 from tests.clients.scenarios import FaultScenario, Scenario, admin, faults, groups, records, shares, transactions
 from tests.clients.stage import ClientScenario, eventually
+from tests.cluster.raw import RawConnection
 
 SCENARIOS: list[Scenario] = [*records.SCENARIOS, *groups.SCENARIOS, *shares.SCENARIOS, *transactions.SCENARIOS, *admin.SCENARIOS]
 FAULT_SECTION = "faults"
@@ -76,7 +77,7 @@ class Programs:
         self._logs = logs
 
     def start(self, name: str) -> Client:
-        return Client(name, (CLIENTS | ONLY_TAILING)[name](self._peer.access), self._logs / f"{name}.log")
+        return Client(name, PROGRAMS[name](self._peer.access), self._logs / f"{name}.log")
 
     def stage(self, client: Client) -> ClientScenario:
         return ClientScenario(client, self._peer, lambda: self.start(client.name))
@@ -161,7 +162,7 @@ def run_faults(
 ) -> list[Cell]:
     """One kill each scenario, of one node, for all clients and tools; then the node comes back."""
     cells: list[Cell] = []
-    _found_a_coordinator(peer)
+    find_a_coordinator(peer)
     for scenario in faults.SCENARIOS:
         struck = [_struck(programs.stage(client), scenario) for client in clients]
         if scenario is faults.LEADER:
@@ -193,10 +194,11 @@ def _strike(title: str, all_struck: Sequence[Struck], peer: Peer) -> list[Cell]:
     return cells
 
 
-def _found_a_coordinator(peer: Peer) -> None:
+def find_a_coordinator(peer: Peer) -> None:
     """So that the topic of the offsets is there while all nodes live, and the victim leads its share of it."""
-    group = ConsumerGroupTopicPartitions("none")
-    peer.admin.list_consumer_group_offsets([group])[group.group_id].result(60)
+    # Not with librdkafka's admin client, which can crash while Apache Kafka creates that topic.
+    with RawConnection(peer.bootstrap_servers.split(",")[0]) as node:
+        eventually(lambda: node.ask("find_coordinator", 0, key="none").node_id > 0, "a group has a coordinator")
     eventually(lambda: _restored(peer), "all nodes lead what they prefer to lead")
 
 

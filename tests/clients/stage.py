@@ -8,10 +8,13 @@ from typing import Any, TypeVar
 import confluent_kafka
 from confluent_kafka.admin import NewTopic
 
+from quorumlog.wire.batches import COMPRESSION_MASK
+from quorumlog.wire.records.compression import Compression
 from tests.clients.driver import Client, Member
 from tests.clients.peers import Peer
 from tests.cluster.libraries import Confluent, Refused
 from tests.cluster.raw import RawConnection
+from tests.cluster.segments import batches
 
 T = TypeVar("T")
 WAIT_S = 90.0  # generous: a machine may be busy, and who passes does not wait
@@ -86,6 +89,11 @@ class ClientScenario:
     def reference(self) -> Confluent:
         """Another client, to look at what this one did."""
         return Confluent(self.peer.bootstrap_servers)
+
+    def stored_codecs(self, topic: str) -> list[str]:
+        """Return the codec of each batch in a replica's files of partition 0."""
+        log = b"".join(path.read_bytes() for path in self.peer.segments(topic, 0))
+        return [Compression(header.attributes & COMPRESSION_MASK).name.lower() for header, _ in batches(log)]
 
     def group_ends(self, group: str, topic: str) -> dict[int, tuple[int, str]]:
         """Partition -> committed offset and metadata, as another client sees them."""

@@ -17,7 +17,6 @@ from aiokafka.admin.config_resource import ConfigResource as AioConfigResource
 from aiokafka.admin.config_resource import ConfigResourceType as AioConfigResourceType
 from confluent_kafka.admin import (
     AdminClient,
-    AlterConfigOpType,
     ConfigEntry,
     ConfigResource,
     NewPartitions,
@@ -92,7 +91,7 @@ class Confluent:
         settings = {"acks": how.get("acks", "all"), "compression.type": how.get("compression") or "none", "linger.ms": 20}
         settings |= {"message.max.bytes": how.get("record_bytes_max", 1_000_000), "message.timeout.ms": 60_000}
         settings |= {"enable.idempotence": how.get("acks", "all") == "all"}
-        producer = confluent_kafka.Producer(self._settings | settings)
+        producer = confluent_kafka.Producer(self._settings | how.get("settings", settings))
 
         def delivered(index: int) -> Callable[[Any, Any], None]:
             def on_delivery(error: Any, message: Any) -> None:
@@ -174,7 +173,7 @@ class Confluent:
         return {name: entry.value for name, entry in entries.items()}
 
     def set_config(self, topic: str, name: str, value: str) -> None:
-        change = ConfigEntry(name, value, incremental_operation=AlterConfigOpType.SET)
+        change = ConfigEntry(name, value, incremental_operation=confluent_kafka.admin.AlterConfigOpType.SET)
         resource = ConfigResource(ResourceType.TOPIC, topic, incremental_configs=[change])
         self._done(self._admin.incremental_alter_configs([resource])[resource])
 

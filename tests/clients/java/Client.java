@@ -61,6 +61,8 @@ import org.apache.kafka.common.utils.AppInfoParser;
 public final class Client {
     private static final ObjectMapper JSON = new ObjectMapper();
     private static final long TIMEOUT_S = 60;
+    // These classes also run with the jars of tests/clients/old. The JVM links a method only when it is called.
+    private static final boolean IS_OLD = AppInfoParser.getVersion().startsWith("2.");
 
     private final Map<String, Object> where;
     private final Admin admin;
@@ -100,11 +102,20 @@ public final class Client {
         Map<String, Object> reply = new LinkedHashMap<>();
         reply.put("id", request.get("id").asInt());
         try {
-            reply.put("result", perform(request.get("op").asText(), request));
+            if (IS_OLD && needsKafka4(request)) {
+                reply.put("unsupported", "this version has only classic groups, without settings");
+            } else {
+                reply.put("result", perform(request.get("op").asText(), request));
+            }
         } catch (Throwable error) {
             reply.put("error", told(error));
         }
         say(reply);
+    }
+
+    private static boolean needsKafka4(JsonNode request) {
+        return text(request, "op").startsWith("share_") || request.path("protocol").asText().equals("consumer")
+                || request.path("type").asText().equals("group");
     }
 
     private static Map<String, Object> told(Throwable error) {
@@ -151,7 +162,7 @@ public final class Client {
             case "delete_records":
                 return got(admin.deleteRecords(Map.of(place(ask), RecordsToDelete.beforeOffset(ask.get("before").asLong())))
                         .lowWatermarks().get(place(ask))).lowWatermark();
-            case "groups": return got(admin.listGroups().all()).stream().map(GroupListing::groupId).toList();
+            case "groups": return groups();
             case "group": return group(text(ask, "group"));
             case "group_offsets": return groupOffsets(text(ask, "group"));
             case "set_group_offset":
@@ -169,11 +180,21 @@ public final class Client {
     // --- producing
 
     private Object produce(JsonNode ask) throws Exception {
+        if (ask.has("settings")) {
+            Map<String, Object> tuned = settings(Map.of());
+            ask.get("settings").properties().forEach(entry -> tuned.put(entry.getKey(), entry.getValue().asText()));
+            try (var producer = new KafkaProducer<>(tuned, new ByteArraySerializer(), new ByteArraySerializer())) {
+                return send(producer, ask);
+            }
+        }
         JsonNode compression = ask.get("compression");
         String acks = ask.has("acks") ? ask.get("acks").asText() : "all";
         String codec = compression == null || compression.isNull() ? "none" : compression.asText();
         int most = ask.has("record_bytes_max") ? ask.get("record_bytes_max").asInt() : 1_000_000;
-        KafkaProducer<byte[], byte[]> producer = producers.computeIfAbsent(acks + codec + most, key -> producer(acks, codec, most));
+        return send(producers.computeIfAbsent(acks + codec + most, key -> producer(acks, codec, most)), ask);
+    }
+
+    private static Object send(KafkaProducer<byte[], byte[]> producer, JsonNode ask) throws Exception {
         List<Future<RecordMetadata>> sent = new ArrayList<>();
         for (JsonNode record : ask.get("records")) {
             List<Header> headers = new ArrayList<>();
@@ -490,8 +511,7 @@ public final class Client {
     private Object topics() throws Exception {
         Map<String, Integer> found = new HashMap<>();
         Set<String> names = got(admin.listTopics().names());
-        for (Map.Entry<String, org.apache.kafka.common.KafkaFuture<TopicDescription>> topic
-                : admin.describeTopics(names).topicNameValues().entrySet()) {
+        for (Map.Entry<String, Future<TopicDescription>> topic : describe(names).entrySet()) {
             try {
                 found.put(topic.getKey(), got(topic.getValue()).partitions().size());
             } catch (ExecutionException deletedMeanwhile) {
@@ -499,6 +519,12 @@ public final class Client {
             }
         }
         return found;
+    }
+
+    @SuppressWarnings("unchecked")
+    private Map<String, Future<TopicDescription>> describe(Collection<String> topics) throws Exception {
+        Object result = admin.describeTopics(topics);
+        return (Map<String, Future<TopicDescription>>) result.getClass().getMethod(IS_OLD ? "values" : "topicNameValues").invoke(result);
     }
 
     private Object createTopic(JsonNode ask) throws Exception {
@@ -534,9 +560,15 @@ public final class Client {
         return List.of(got(found.clusterId()), brokers, got(found.controller()).id());
     }
 
+    private Object groups() throws Exception {
+        return IS_OLD ? got(admin.listConsumerGroups().all()).stream().map(group -> group.groupId()).toList()
+                : got(admin.listGroups().all()).stream().map(GroupListing::groupId).toList();
+    }
+
     private Object group(String group) throws Exception {
         var found = got(admin.describeConsumerGroups(List.of(group)).all()).get(group);
-        return List.of(found.groupState().toString().toLowerCase(), found.members().size());
+        String state = IS_OLD ? found.state().toString() : found.groupState().toString();
+        return List.of(state.toLowerCase(), found.members().size());
     }
 
     private Object groupOffsets(String group) throws Exception {
@@ -554,8 +586,7 @@ public final class Client {
 
     private Object replicas(JsonNode ask) throws Exception {
         String topic = text(ask, "topic");
-        TopicPartitionInfo found = got(admin.describeTopics(List.of(topic)).allTopicNames()).get(topic)
-                .partitions().get(ask.get("partition").asInt());
+        TopicPartitionInfo found = got(describe(List.of(topic)).get(topic)).partitions().get(ask.get("partition").asInt());
         return List.of(ids(found.replicas()), ids(found.isr()), found.leader() == null ? -1 : found.leader().id());
     }
 

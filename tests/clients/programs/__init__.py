@@ -51,7 +51,8 @@ Bytes are base64. A record is {"partition", "offset", "timestamp", "key", "value
 `tail` reads from the beginning through another address, with the library's defaults but for the isolation level. The member's
 name is its client id, and each error is an event. The Go program has only `tail` and `leave`; it reads one partition,
 or as many as `partitions` says. With that argument, Java reads them without a group.
-The `tail` of Java and confluent-kafka, and the latter's `flow`, also take `settings`. With `patient`, sarama only logs errors.
+The `produce` and `tail` of Java and confluent-kafka, and the latter's `flow`, also take `settings`.
+With `patient`, sarama only logs errors.
 `flow` is one producer with acks=all whose values are "0", "1" and so on; `commit` commits what the member was given so far.
 `transact` begins a transaction, unless an `end` of null has left one open; `offset` is null, or [group, topic, partition, offset]
 to be committed with it.

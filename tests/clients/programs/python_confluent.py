@@ -7,8 +7,8 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 import confluent_kafka
-from confluent_kafka import ConsumerGroupTopicPartitions, ElectionType, KafkaError, TopicPartition
-from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, ResourceType
+from confluent_kafka import ConsumerGroupTopicPartitions, KafkaError, TopicPartition
+from confluent_kafka.admin import AdminClient, ConfigEntry, ConfigResource, ResourceType
 
 from tests.clients.programs.serving import Consumer, Program, Transactor, Unsupported, serve, text_of
 from tests.cluster.libraries import TIMEOUT_S, Confluent, Message, Refused
@@ -183,7 +183,7 @@ class ConfluentProgram(Program):
         return {key: entry.value for key, entry in found.items()}
 
     def set_config(self, type: str, name: str, key: str, value: str) -> None:  # noqa: A002
-        change = ConfigEntry(key, value, incremental_operation=AlterConfigOpType.SET)
+        change = ConfigEntry(key, value, incremental_operation=confluent_kafka.admin.AlterConfigOpType.SET)
         resource = ConfigResource(TYPES[type], name, incremental_configs=[change])
         self._done(self._admin.incremental_alter_configs([resource])[resource])
 
@@ -218,7 +218,7 @@ class ConfluentProgram(Program):
 
     def elect_leader(self, topic: str, partition: int) -> None:
         asked = TopicPartition(topic, partition)
-        error = self._done(self._admin.elect_leaders(ElectionType.PREFERRED, [asked]))[asked]
+        error = self._done(self._admin.elect_leaders(confluent_kafka.ElectionType.PREFERRED, [asked]))[asked]
         if error is not None:
             raise Refused(error.code(), error.str())
 

@@ -31,6 +31,8 @@ def comes_back(codec: str, at: ClientScenario) -> None:
     ((*own,),) = at.client.read(topic, 0, (BEGINNING, len(SENT)))
     _same(own, "it read")
     _same(at.reference().consume(topic, 0, len(SENT)), "librdkafka read what it wrote as")
+    # A client may leave a first batch of tiny records uncompressed.
+    eventually(lambda: at.stored_codecs(topic)[-1:] == [codec], f"the last batch is stored with the codec {codec}")
 
 
 def _same(found: Sequence[tuple[int, Message]], who: str) -> None:

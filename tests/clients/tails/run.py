@@ -18,7 +18,7 @@ from tests.clients.run import Chosen, judged
 from tests.clients.stage import eventually
 
 from .logs import LOGS, ON_KAFKA, RESPONSES, WITH_TRANSACTIONS, Log, Steps, own_node
-from .relay import Relay
+from .relay import FetchRelay
 
 SECTION = "unusual logs"
 SIDE_BY_SIDE = 3
@@ -87,7 +87,7 @@ def _fail(error: Exception, _client: Client) -> None:
 
 def _read(clients: Sequence[Client], steps: Steps, stack: ExitStack) -> tuple[Log, list[Consumer]]:
     log = next(steps)
-    relay = stack.enter_context(Relay(log.servers))
+    relay = stack.enter_context(FetchRelay(log.servers))
     consumers = _start(clients, log, relay, is_late=False)
     try:
         _wait(consumers, log)
@@ -100,7 +100,7 @@ def _read(clients: Sequence[Client], steps: Steps, stack: ExitStack) -> tuple[Lo
     return log, consumers
 
 
-def _start(clients: Sequence[Client], log: Log, relay: Relay, *, is_late: bool) -> list[Consumer]:
+def _start(clients: Sequence[Client], log: Log, relay: FetchRelay, *, is_late: bool) -> list[Consumer]:
     consumers = []
     for client in clients:
         for is_committed in (False, True):
