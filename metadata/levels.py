@@ -45,5 +45,6 @@ CUTS = 5  # a cluster takes cuts through its transactions, and a mirror advances
 QUEUE_CONTROLS = 5  # a share group can be paused and purged
 WORKERS = 5  # an acknowledgment can have the delay of its retry, and a reason that the position stores
 REQUEST_IDS = 5  # the controller recognizes a request that a node repeats
+STREAMS_PROTOCOL = 5  # `__consumer_offsets` has the records of streams groups, and groups have their settings
 SUPPORTED = Levels(FIRST, UNCLEAN_EPOCHS)
 OF_UNSTATED = Levels(FIRST, FIRST)  # assumed for a node that reports no levels

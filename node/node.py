@@ -636,11 +636,12 @@ class Node:
         self.services.last_fetches.forget(client)
 
     def _features_in(self, state: PartitionState) -> list[str] | None:
-        """Return the names of the features that have data in a partition; None if this node does not lead it."""
+        """Return the names of the features that have data in a partition; None unless this node leads it and has loaded it."""
         partition = self.replicas.find((state.topic_id, state.partition))
         if partition is None or partition.role is not ReplicaRole.LEADER:
             return None
-        return self.features.names_with_state_in(partition)
+        of_groups = self._groups.features_in(partition)
+        return None if of_groups is None else self.features.names_with_state_in(partition) + of_groups
 
     def _on_image(self, image: Image, records: tuple[Record, ...] | None) -> None:
         """Publish a new metadata image on the event loop. Called on the quorum's thread, or on the loop of an observer."""

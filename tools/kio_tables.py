@@ -7,13 +7,12 @@ from datetime import timedelta
 from types import EllipsisType, NoneType, UnionType
 from typing import Any, get_args, get_origin
 
-from kio.index import load_entity_schema
 from kio.schema.errors import ErrorCode
-from kio.schema.index import api_key_map, schema_name_map
-from kio.static.constants import EntityType
+from kio.schema.index import api_key_map
 
 from quorumlog.wire.schema import STRUCT, TABLE, MessageDirection
 from quorumlog.wire.workers import TAGGED_FIELDS
+from tools.message_classes import message_class, versions_of
 
 HEAD = "# Generated from kio by `make proto`. Do not edit. wire/schema.py describes the format."
 TIMES = ("timedelta_i32", "timedelta_i64", "datetime_i64")
@@ -55,23 +54,16 @@ def codes_text() -> str:
     apis = sorted(api_key_map.items())
     return CODES_MODULE.format(
         keys="".join(f"    {name.upper()} = {key}\n" for key, name in apis),
-        versions="".join(f"    ApiKey.{name.upper()}: {_versions(name)},\n" for _, name in apis).replace("(0, ", "("),
+        versions="".join(f"    ApiKey.{name.upper()}: {versions_of(name)},\n" for _, name in apis).replace("(0, ", "("),
         errors="".join(f"    {code.name} = {code.value}, {code.retriable}\n" for code in ErrorCode),
     )
 
 
-def _versions(name: str) -> range:
-    versions = sorted(version for version, types in schema_name_map[name].items() if EntityType.request in types)
-    assert versions == list(range(versions[0], versions[-1] + 1)), (name, versions)
-    return range(versions[0], versions[-1] + 1)
-
-
 def _lines() -> Iterator[str]:
     for _, name in sorted(api_key_map.items()):
-        for version in _versions(name):
+        for version in versions_of(name):
             for direction in MessageDirection:
-                kind: Any = EntityType[direction.value]
-                entity = load_entity_schema(name, version, kind)
+                entity = message_class(name, version, direction.value)
                 message = f"{name} v{version} {direction.value}"
                 struct = _struct(entity)
                 _add_own_fields(struct, TAGGED_FIELDS.get(message, {}))

@@ -1,6 +1,7 @@
-"""ApiVersions, v0 to v4: the first request of a client, sent before it knows which versions the broker supports.
+"""ApiVersions, v0 to v5: the first request of a client, sent before it knows which versions the broker supports.
 
     v1: throttle time    v3: flexible, client software name and version (KIP-511)    v4: feature ranges from 0
+    v5: the cluster and the node that the client expects (KIP-1242)
 
 Its rules differ from those of all others:
 
@@ -17,7 +18,7 @@ from dataclasses import dataclass
 from quorumlog.wire.catalogue import API_VERSIONS
 from quorumlog.wire.codec import encode_response
 
-VERSIONS = range(5)
+VERSIONS = range(6)
 FEATURES_FROM = 3
 ZERO_AS_LEAST_FROM = 4
 

@@ -1,4 +1,4 @@
-"""The APIs and versions of Apache Kafka 4.3 that the codec knows."""
+"""The APIs and versions of Apache Kafka 4.4 that the codec knows."""
 
 from .codes import VERSIONS
 

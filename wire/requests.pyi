@@ -154,6 +154,8 @@ class SaslHandshake:
 class ApiVersions:
     client_software_name: str
     client_software_version: str
+    cluster_id: str | None
+    node_id: int
 
 @dataclass(frozen=True)
 class CreateTopics:
@@ -301,8 +303,9 @@ class TxnOffsetCommit:
 
 @dataclass(frozen=True)
 class TxnOffsetCommitTopic:
-    name: str
+    topic_id: UUID
     partitions: tuple[TxnOffsetCommitTopicPartition, ...]
+    name: str
 
 @dataclass(frozen=True)
 class TxnOffsetCommitTopicPartition:
@@ -1216,6 +1219,7 @@ class StreamsGroupHeartbeatTaskEndOffset:
 class StreamsGroupDescribe:
     group_ids: tuple[str, ...]
     include_authorized_operations: bool
+    include_topology_description: bool
 
 @dataclass(frozen=True)
 class DescribeShareGroupOffsets:

@@ -335,8 +335,9 @@ class TxnOffsetCommit(TypedDict, total=False):
     topics: Sequence[TxnOffsetCommitTopic]
 
 class TxnOffsetCommitTopic(TypedDict, total=False):
-    name: str
+    topic_id: UUID
     partitions: Sequence[TxnOffsetCommitTopicPartition]
+    name: str
 
 class TxnOffsetCommitTopicPartition(TypedDict, total=False):
     partition_index: int
@@ -525,6 +526,7 @@ class DeleteGroups(TypedDict, total=False):
 class DeleteGroupsResult(TypedDict, total=False):
     group_id: str
     error_code: int
+    error_message: str | None
 
 class ElectLeaders(TypedDict, total=False):
     throttle_time_ms: int
@@ -1259,12 +1261,13 @@ class StreamsGroupHeartbeat(TypedDict, total=False):
     member_id: str
     member_epoch: int
     heartbeat_interval_ms: int
-    acceptable_recovery_lag: int
     task_offset_interval_ms: int
+    acceptable_recovery_lag: int
     status: Sequence[StreamsGroupHeartbeatStatu] | None
     active_tasks: Sequence[StreamsGroupHeartbeatActiveTask] | None
     standby_tasks: Sequence[StreamsGroupHeartbeatStandbyTask] | None
     warmup_tasks: Sequence[StreamsGroupHeartbeatWarmupTask] | None
+    topology_description_required: bool
     endpoint_information_epoch: int
     partitions_by_user_endpoint: Sequence[StreamsGroupHeartbeatPartitionsByUserEndpoint] | None
 
@@ -1315,6 +1318,9 @@ class StreamsGroupDescribeGroup(TypedDict, total=False):
     topology: StreamsGroupDescribeGroupTopology | None
     members: Sequence[StreamsGroupDescribeGroupMember]
     authorized_operations: int
+    topology_description: StreamsGroupDescribeGroupTopologyDescription | None
+    topology_description_status: int
+    assignor_name: str | None
 
 class StreamsGroupDescribeGroupTopology(TypedDict, total=False):
     epoch: int
@@ -1415,6 +1421,42 @@ class StreamsGroupDescribeGroupMemberTargetAssignmentStandbyTask(TypedDict, tota
 class StreamsGroupDescribeGroupMemberTargetAssignmentWarmupTask(TypedDict, total=False):
     subtopology_id: str
     partitions: Sequence[int]
+
+class StreamsGroupDescribeGroupTopologyDescription(TypedDict, total=False):
+    subtopologies: Sequence[StreamsGroupDescribeGroupTopologyDescriptionSubtopology]
+    global_stores: Sequence[StreamsGroupDescribeGroupTopologyDescriptionGlobalStore]
+
+class StreamsGroupDescribeGroupTopologyDescriptionSubtopology(TypedDict, total=False):
+    subtopology_id: str
+    nodes: Sequence[StreamsGroupDescribeGroupTopologyDescriptionSubtopologyNode]
+
+class StreamsGroupDescribeGroupTopologyDescriptionSubtopologyNode(TypedDict, total=False):
+    name: str
+    node_type: int
+    source_topics: Sequence[str]
+    sink_topic: str | None
+    stores: Sequence[str]
+    successors: Sequence[str]
+
+class StreamsGroupDescribeGroupTopologyDescriptionGlobalStore(TypedDict, total=False):
+    source: StreamsGroupDescribeGroupTopologyDescriptionGlobalStoreSource
+    processor: StreamsGroupDescribeGroupTopologyDescriptionGlobalStoreProcessor
+
+class StreamsGroupDescribeGroupTopologyDescriptionGlobalStoreSource(TypedDict, total=False):
+    name: str
+    node_type: int
+    source_topics: Sequence[str]
+    sink_topic: str | None
+    stores: Sequence[str]
+    successors: Sequence[str]
+
+class StreamsGroupDescribeGroupTopologyDescriptionGlobalStoreProcessor(TypedDict, total=False):
+    name: str
+    node_type: int
+    source_topics: Sequence[str]
+    sink_topic: str | None
+    stores: Sequence[str]
+    successors: Sequence[str]
 
 class DescribeShareGroupOffsets(TypedDict, total=False):
     throttle_time_ms: int

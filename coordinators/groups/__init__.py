@@ -1,4 +1,4 @@
-"""The group coordinator: committed offsets, and the classic, consumer (KIP-848) and share (KIP-932) groups.
+"""The group coordinator: committed offsets, and the classic, consumer (KIP-848), share (KIP-932) and streams (KIP-1071) groups.
 
 Change here: how offsets are committed, and when they expire.
 """

@@ -9,10 +9,12 @@ from .consumer.records import CONSUMER_KEY_TYPES, ConsumerRecord
 from .records import GroupMetadata, OffsetCommit
 from .share import records as share_records
 from .share.records import SHARE_KEY_TYPES, ShareRecord
+from .streams import records as streams_records
+from .streams.records import STREAMS_KEY_TYPES, StreamsRecord
 
 __all__ = ["CorruptRecord", "Record", "decode_record", "encode_record"]
 
-Record = OffsetCommit | GroupMetadata | ConsumerRecord | ShareRecord
+Record = OffsetCommit | GroupMetadata | ConsumerRecord | ShareRecord | StreamsRecord
 
 
 def encode_record(record: Record) -> LogRecord:
@@ -20,6 +22,8 @@ def encode_record(record: Record) -> LogRecord:
         return LogRecord(records.encode_key(record), records.encode_value(record))
     if isinstance(record, ShareRecord):
         return LogRecord(share_records.encode_key(record), share_records.encode_value(record))
+    if isinstance(record, StreamsRecord):
+        return LogRecord(streams_records.encode_key(record), streams_records.encode_value(record))
     return LogRecord(consumer_records.encode_key(record), consumer_records.encode_value(record))
 
 
@@ -32,4 +36,6 @@ def decode_record(key: bytes, value: bytes | None) -> Record | None:
         return consumer_records.decode(key_type, key, value)
     if key_type in SHARE_KEY_TYPES:
         return share_records.decode(key_type, key, value)
+    if key_type in STREAMS_KEY_TYPES:
+        return streams_records.decode(key_type, key, value)
     return records.decode(key_type, key, value)

@@ -21,7 +21,7 @@ class AnyGroup(Protocol):
 
     @property
     def type_name(self) -> str:
-        """The type of the group in ListGroups v5: "classic", "consumer" or "share"."""
+        """The type of the group in ListGroups v5: "classic", "consumer", "share" or "streams"."""
         ...
 
     @property
@@ -29,7 +29,7 @@ class AnyGroup(Protocol):
 
     @property
     def state_name(self) -> str:
-        """Kafka's name of the state: Empty, PreparingRebalance, CompletingRebalance, Stable, Assigning or Reconciling."""
+        """Kafka's name of the state, such as Empty, PreparingRebalance, Reconciling or Stable."""
         ...
 
     @property

@@ -22,6 +22,7 @@ from .context import AnyGroup, Context
 from .pending_offsets import GroupPartition, PendingOffsets
 from .records import CommittedOffset, OffsetCommit
 from .share.group import SHARE, ShareGroup
+from .streams.group import StreamsGroup
 
 RETENTION: Key = ("offsets", "retention")
 EXPIRED_MAX = 2_000  # a retention step ends after deleting this many offsets, so that requests are served in between
@@ -34,6 +35,7 @@ GIVEN_KEPT_MS = 3_600_000  # a GIVEN offset then expires if the group never comm
 RENEWED_AFTER_MS = 3_600_000  # an unchanged copied offset is written again after this time, so that it does not expire
 GROUP_ID_NOT_FOUND_VERSION = 9  # earlier versions of OffsetCommit get ILLEGAL_GENERATION for an unknown group
 TOPIC_IDS_VERSION = 10  # from here on, OffsetCommit and OffsetFetch identify topics by id
+TXN_TOPIC_IDS_VERSION = 6  # the same for TxnOffsetCommit, which then also has GROUP_ID_NOT_FOUND and STALE_MEMBER_EPOCH
 
 # The record value of an offset without metadata: version 3, offset, leader epoch, length of the metadata, commit timestamp.
 # Such offsets stay in memory as these bytes: a million cost 113 to 137 MB instead of 184, and the garbage collector skips them.
@@ -44,6 +46,7 @@ Stored = CommittedOffset | bytes
 Partitions = dict[int, Stored]
 
 
+AnyCommit = GroupRequest[requests.OffsetCommit | requests.TxnOffsetCommit]
 WantedTopic = requests.OffsetFetchTopic | requests.OffsetFetchGroupTopic
 
 
@@ -197,7 +200,7 @@ class CommittedOffsets:
 
     def _commit(
         self,
-        request: GroupRequest[requests.OffsetCommit | requests.TxnOffsetCommit],
+        request: AnyCommit,
         refused: ErrorCode,
         log: Callable[[OffsetCommit], None],
         *,
@@ -219,20 +222,26 @@ class CommittedOffsets:
                 log(OffsetCommit(message.group_id, topic, item.partition_index, committed))
             return {"partition_index": item.partition_index, "error_code": code}
 
-        topics = [self._handle_topic(topic, request.version, one) for topic in message.topics]
+        topics = [self._handle_topic(topic, one, has_id=_has_topic_ids(request)) for topic in message.topics]
         self._context.buffer.reply(request.waiter, {"topics": topics})
 
     def _transactional_refusal(self, request: GroupRequest[requests.TxnOffsetCommit]) -> ErrorCode:
         """Return the error code for all offsets of a TxnOffsetCommit, or `none` if they may be committed."""
         message = request.message
         group = self._context.groups.get(message.group_id)
+        has_new_codes = request.version >= TXN_TOPIC_IDS_VERSION
         if group is None:
-            return ErrorCode.none if message.generation_id < 0 else ErrorCode.illegal_generation
+            if message.generation_id < 0:
+                return ErrorCode.none
+            return ErrorCode.group_id_not_found if has_new_codes else ErrorCode.illegal_generation
         try:
             group.check_transactional_commit(
                 member_id=message.member_id, instance_id=message.group_instance_id, generation=message.generation_id
             )
+            self._check_tasks(group, request, message.generation_id)
         except ClusterError as error:
+            if error.code is ErrorCode.stale_member_epoch and not has_new_codes:
+                return ErrorCode.illegal_generation
             return error.code
         return ErrorCode.none
 
@@ -255,6 +264,7 @@ class CommittedOffsets:
                 generation=message.generation_id_or_member_epoch,
                 version=request.version,
             )
+            self._check_tasks(group, request, message.generation_id_or_member_epoch)
         except ClusterError as error:
             return error.code
         if isinstance(group, ClassicGroup) and group.state in (ClassicState.STABLE, ClassicState.PREPARING):
@@ -262,6 +272,15 @@ class CommittedOffsets:
             if member is not None:
                 begin_session(self._context.timers, group, member, now)
         return ErrorCode.none
+
+    def _check_tasks(self, group: AnyGroup, request: AnyCommit, epoch: int) -> None:
+        """Raise STALE_MEMBER_EPOCH if a member of a streams group commits for a task that is not its own."""
+        if isinstance(group, StreamsGroup) and epoch >= 0:
+            partitions: list[tuple[str, int]] = []
+            for topic in request.message.topics:
+                if (name := self._name_of(topic, has_id=_has_topic_ids(request))) is not None:
+                    partitions += [(name, item.partition_index) for item in topic.partitions]
+            group.check_committed_partitions(request.message.member_id, epoch, partitions)
 
     # --- fetching
 
@@ -345,7 +364,7 @@ class CommittedOffsets:
 
         An unknown topic name has no offsets, which is not an error. An unknown topic id is one.
         """
-        name = self._name_of(topic, version)
+        name = self._name_of(topic, has_id=version >= TOPIC_IDS_VERSION)
         if name is None:
             unknown = {"error_code": ErrorCode.unknown_topic_id}
             return _topic_body(topic, "", [_offset_body(index, None) | unknown for index in topic.partition_indexes])
@@ -377,7 +396,7 @@ class CommittedOffsets:
                 self._context.buffer.log(OffsetCommit(message.group_id, topic, item.partition_index, None))
             return {"partition_index": item.partition_index, "error_code": code}
 
-        topics = [self._handle_topic(topic, request.version, one) for topic in message.topics]
+        topics = [self._handle_topic(topic, one, has_id=False) for topic in message.topics]
         self._context.buffer.reply(request.waiter, {"error_code": ErrorCode.none, "topics": topics})
 
     def delete_group(self, group_id: str, waiter: Waiter) -> None:
@@ -487,12 +506,12 @@ class CommittedOffsets:
 
     # --- topics of requests
 
-    def _handle_topic(self, topic: Any, version: int, handle: Callable[[str, Any], Body]) -> Body:
+    def _handle_topic(self, topic: Any, handle: Callable[[str, Any], Body], *, has_id: bool) -> Body:
         """Return the response entry for a requested topic, with the handler's result for each partition that exists.
 
         The handler gets the topic's name and the requested partition. Unknown partitions get an error.
         """
-        name = self._name_of(topic, version)
+        name = self._name_of(topic, has_id=has_id)
         if name is None:
             return _topic_body(topic, "", [_error_body(item, ErrorCode.unknown_topic_id) for item in topic.partitions])
         topic_state = self._context.image.topics.get(name)
@@ -507,11 +526,16 @@ class CommittedOffsets:
             ],
         )
 
-    def _name_of(self, topic: Any, version: int) -> str | None:
+    def _name_of(self, topic: Any, *, has_id: bool) -> str | None:
         """Return the name of a requested topic, or None if the request identifies it by an unknown id."""
-        if version < TOPIC_IDS_VERSION:
+        if not has_id:
             return str(topic.name)
         return self._context.image.topic_names.get(topic.topic_id)
+
+
+def _has_topic_ids(request: AnyCommit) -> bool:
+    is_transactional = hasattr(request.message, "transactional_id")
+    return request.version >= (TXN_TOPIC_IDS_VERSION if is_transactional else TOPIC_IDS_VERSION)
 
 
 def _has_own_commit(partitions: Partitions) -> bool:

@@ -1,7 +1,8 @@
 """One shard of the group coordinator: all groups whose id hashes to one partition of `__consumer_offsets`.
 
     load:    replay(key, value) for each record of the partition -> on_loaded
-    serve:   request -> ClassicGroups | ConsumerGroups | ShareGroups | CommittedOffsets | PositionStore -> ShardResult
+    serve:   request -> ClassicGroups | ConsumerGroups | ShareGroups | StreamsGroups | CommittedOffsets | PositionStore
+                     -> ShardResult
     time:    next_deadline -> tick
 
 An operation *decides* on records and replies, and *logs* the records in its `OperationBuffer` (../operation_buffer.py). That
@@ -39,6 +40,9 @@ from .share.group import SHARE, ShareGroup
 from .share.groups import ShareGroups
 from .share.positions import LETTERS, PositionStore
 from .share.records import ShareChange, ShareGroupEpoch, ShareMember, SharePosition
+from .streams.group import STREAMS
+from .streams.groups import StreamsGroups
+from .streams.records import StreamsRecord
 
 OFFSET_KEY = b"\0\1"  # the first bytes of the key of a committed offset: key type 1
 # The metadata in a JoinGroup may have the size of this many records: a member offers several protocols, and one is logged.
@@ -59,6 +63,7 @@ class GroupShard:
         self._classic = ClassicGroups(context)
         self._consumer = ConsumerGroups(context, self._classic)
         self._share = ShareGroups(context)
+        self._streams = StreamsGroups(context)
         self._positions = PositionStore(context)
 
     # --- loading
@@ -96,6 +101,7 @@ class GroupShard:
         self._classic.on_loaded(now, wall_ms)
         self._consumer.on_loaded(now)
         self._share.on_loaded(now)
+        self._streams.on_loaded(now)
         self._offsets.on_loaded(now)
         self._children.init_new_partitions(None)
         self._positions.on_loaded(now)
@@ -108,6 +114,8 @@ class GroupShard:
                 self._classic.replay(record)
             case SharePosition() | ShareChange() | ShareMember() | ShareGroupEpoch():
                 self._share.replay(record)
+            case _ if isinstance(record, StreamsRecord):
+                self._streams.replay(record)
             case _:
                 self._consumer.replay(record)
 
@@ -256,6 +264,20 @@ class GroupShard:
         """Return the ShareGroupDescribe entry for a share group."""
         return self._share.describe(group_id)
 
+    # --- streams groups
+
+    @decides
+    def streams_heartbeat(self, request: GroupRequest[requests.StreamsGroupHeartbeat], now: float) -> None:
+        self._streams.heartbeat(request, now)
+
+    def describe_streams(self, group_id: str) -> Body:
+        """Return the StreamsGroupDescribe entry for a streams group."""
+        return self._streams.describe(group_id)
+
+    @property
+    def has_streams_members(self) -> bool:
+        return self._streams.has_members
+
     # --- groups
 
     @property
@@ -316,6 +338,7 @@ class GroupShard:
             self._positions.drop_deleted_topics()
         if image.level < old_image.level:
             self._positions.downgrade_to_level()
+            self._streams.downgrade_to_level()
         if self._children.init_new_partitions(old_image):
             self._classic.on_growth(now)
 
@@ -336,7 +359,7 @@ class GroupShard:
         handlers = {"classic": self._classic.on_timer, "consumer": self._consumer.on_timer, "offsets": self._offsets.on_timer}
         if not may_expire:
             handlers["offsets"] = self._offsets.put_off_retention
-        handlers |= {SHARE: self._share.on_timer, LETTERS: self._positions.on_timer}
+        handlers |= {SHARE: self._share.on_timer, LETTERS: self._positions.on_timer, STREAMS: self._streams.on_timer}
         for key in self._context.timers.pop_some_expired(now):
             handlers[str(key[0])](key, now, wall_ms)
         self._share.end_tick(now)

@@ -16,6 +16,7 @@ from ..elections import change_between, elect_missing_leaders
 from ..features.conflicts import SWITCHES_OF_BROKERS, check_features
 from ..features.delays import CANCEL_BY_KEY
 from ..features.shares import JOB_QUEUES, PAUSES_AND_PURGES, SHARE_GROUPS
+from ..features.streams import STREAMS_GROUPS
 from ..growth import GROWTH
 from ..image import CLUSTER_DEFAULT, Image, Mirrored
 from ..records import ConfigRecord, CopiedRecord, MirroredRecord, ResourceKind
@@ -46,6 +47,7 @@ from .mirror import (
 from .protection import check_settings_are_safe
 from .setting import SettingDefinition, SettingType, layers, setting_named, split_list
 from .share import PAUSE_SETTINGS, QUEUE_SETTINGS, SHARE_GROUP_SETTINGS
+from .streams import STREAMS_GROUP_SETTINGS
 from .subscription import HIDDEN, SUBSCRIPTION_SETTINGS, check_subscription_config
 from .tenant import tenant_settings
 from .topic import MIN_INSYNC_REPLICAS, TOPIC_SETTINGS, UNCLEAN_LEADER_ELECTION, check_topic_config, effective_min_isr
@@ -206,13 +208,14 @@ def _clear_stops(draft: Draft, before: Image, mirror: str) -> None:
 
 
 def _check_share_groups(draft: Draft, before: Image, resource: ResourceChanges) -> None:
-    """Check that the cluster's level allows the share group settings, and that dead-letter topics stay usable."""
+    """Check that the cluster's level allows a group's settings, and that dead-letter topics stay usable."""
     image = draft.image
     is_group = resource.kind is ResourceKind.GROUP
     for settings, feature in (
         (PAUSE_SETTINGS, PAUSES_AND_PURGES),
         (QUEUE_SETTINGS, JOB_QUEUES),
         (SHARE_GROUP_SETTINGS, SHARE_GROUPS),
+        (STREAMS_GROUP_SETTINGS, STREAMS_GROUPS),
     ):
         if is_group and not settings.keys().isdisjoint(image.group_configs.get(resource.name, ())):
             feature.check_level(image)

@@ -197,7 +197,7 @@ BROKER_SETTINGS = broker_settings_table(
                 ("group.consumer.assignment.interval.ms", INT, "1000", 0, "partitions are assigned at once"),
                 ("group.coordinator.cached.buffer.max.bytes", INT, "1048588", 524_288, "there is no such buffer"),
                 ("group.share.assignment.interval.ms", INT, "1000", 0, "partitions are assigned at once"),
-                ("group.streams.assignment.interval.ms", INT, "1000", 0, "there are no streams groups"),
+                ("group.streams.assignment.interval.ms", INT, "1000", 0, "the interval follows from a group's size"),
                 ("max.connection.creation.rate", INT, str(INT_MAX), 1, "the rate is not limited"),
                 ("num.io.threads", INT, "8", 1, "a node has one event loop"),
                 ("num.network.threads", INT, "3", 1, "a node has one event loop"),

@@ -1,7 +1,7 @@
 """The settings of groups and of their coordinators: their tables, and `GroupConfig` with the effective values.
 
 As in Kafka, a broker's settings are read when its node starts. A group can have its own values (the GROUP resource of KIP-848),
-which can be altered at any time, within the broker's bounds. `share.py` has the settings of share groups.
+which can be altered at any time, within the broker's bounds. `share.py` and `streams.py` have the settings of those groups.
 """
 
 from collections.abc import Iterable, Mapping
@@ -32,6 +32,7 @@ from .setting import (
     table_of,
 )
 from .share import SHARE_BROKER_SETTINGS, SHARE_GROUP_SETTINGS, ShareConfig
+from .streams import STREAMS_BROKER_SETTINGS, STREAMS_GROUP_SETTINGS
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,6 +54,13 @@ class GroupConfig:
     offsets_commit_timeout_ms: int = 5_000
     group_share_max_size: int = 200
     share: ShareConfig = field(default_factory=ShareConfig)
+    group_streams_session_timeout_ms: int = 45_000
+    group_streams_heartbeat_interval_ms: int = 5_000
+    group_streams_num_standby_replicas: int = 0
+    group_streams_initial_rebalance_delay_ms: int = 3_000
+    group_streams_task_offset_interval_ms: int = 60_000
+    group_streams_rack_aware_assignment_tags: tuple[str, ...] = ()
+    group_streams_max_size: int = INT_MAX
 
 
 SESSION_TIMEOUT = "consumer.session.timeout.ms"
@@ -153,6 +161,7 @@ COORDINATOR_SETTINGS = broker_settings_table(
             least=1 << 20,
         ),
         *SHARE_BROKER_SETTINGS,
+        *STREAMS_BROKER_SETTINGS,
     ],
     read_only=True,
 )
@@ -175,6 +184,7 @@ GROUP_SETTINGS = table_of(
             least=1,
         ),
         *SHARE_GROUP_SETTINGS.values(),
+        *STREAMS_GROUP_SETTINGS.values(),
     ]
 )
 
@@ -207,7 +217,7 @@ def _group_config(static: frozenset[tuple[str, str]], given: PersistentMap[str, 
     for config_field in fields(GroupConfig):
         if (setting := COORDINATOR_SETTINGS.get(config_field.name.replace("_", "."))) is not None:
             value = group_values.get(setting.name.removeprefix("group."), coordinator_value(setting.name, broker_defaults))
-            values[config_field.name] = tuple(str(value).split(",")) if setting.type is SettingType.LIST else value
+            values[config_field.name] = tuple(str(value).replace(",", " ").split()) if setting.type is SettingType.LIST else value
     return GroupConfig(**values)
 
 
@@ -227,13 +237,22 @@ def check_coordinator_config(broker_defaults: Mapping[str, str]) -> None:
 def _bounds(name: str, broker_defaults: Mapping[str, str]) -> tuple[int, int]:
     """Return the minimum and maximum that this broker allows for a group setting."""
     kind, rest = name.split(".", 1)
-    least, most = (coordinator_value(f"group.{kind}.{bound}.{rest}", broker_defaults) for bound in ("min", "max"))
-    return int(least), int(most)
+
+    def bound(side: str, otherwise: int) -> int:
+        bound_name = f"group.{kind}.{side}.{rest.removeprefix('num.')}"  # as in group.streams.max.standby.replicas
+        return int(coordinator_value(bound_name, broker_defaults)) if bound_name in COORDINATOR_SETTINGS else otherwise
+
+    return bound("min", 0), bound("max", INT_MAX)
+
+
+def _has_bounds(name: str) -> bool:
+    setting = GROUP_SETTINGS[name]
+    return bool(setting.broker_name) and setting.type is SettingType.INT
 
 
 def _within_bounds(name: str, value: Value, broker_defaults: Mapping[str, str]) -> Value:
     """Clamp the value of a group setting to this broker's bounds, which may have changed since the value was accepted."""
-    if not GROUP_SETTINGS[name].broker_name:
+    if not _has_bounds(name):
         return value
     least, most = _bounds(name, broker_defaults)
     return max(least, min(most, int(value)))
@@ -245,11 +264,11 @@ def check_group_config(given: Mapping[str, str], broker_defaults: Mapping[str, s
     Raises INVALID_CONFIG.
     """
     for name, text in sorted(given.items()):
-        if GROUP_SETTINGS[name].broker_name:
+        if _has_bounds(name):
             least, most = _bounds(name, broker_defaults)
             if not least <= int(text) <= most:
                 raise ClusterError(ErrorCode.invalid_config, f"{name} is {text}; the brokers allow {least} to {most}")
-    for kind in ("consumer", "share"):
+    for kind in ("consumer", "share", "streams"):
         session, heartbeat = f"{kind}.session.timeout.ms", f"{kind}.heartbeat.interval.ms"
         session_ms, heartbeat_ms = (int(_group_value(name, given, broker_defaults)) for name in (session, heartbeat))
         if session_ms <= heartbeat_ms:

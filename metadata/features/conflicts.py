@@ -11,6 +11,7 @@ from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.wording import join_limited
 
 from ..image import Image
+from ..internal_topics import OFFSETS_TOPIC
 from . import FEATURES
 from .declaration import Declaration, TopicView, Until
 
@@ -131,7 +132,9 @@ def why_level_is_needed(image: Image, level: int, state: HeldState) -> str | Non
         if level < feature.level <= image.level and feature.downgrade is not None:
             users = sorted(feature.downgrade.users(image))
             if not users and feature.state is not None:
-                users = state.topics_with(feature, sorted(image.topics))
+                # A feature that does not belong to topics has its state with the groups.
+                topics = [name for name in sorted(image.topics) if feature.switch is not None or name == OFFSETS_TOPIC]
+                users = state.topics_with(feature, topics)
             if users:
                 return f"level {level} has no {feature.name}: {feature.downgrade.remedy} {join_limited(users)}"
     for conflict in CONFLICTS:

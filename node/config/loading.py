@@ -33,7 +33,7 @@ ENVIRONMENT_PREFIX = "QUORUMLOG_"
 MESSAGE_MARGIN_BYTES = 1 << 20  # of a message between nodes, around the records
 SEPARATORS = {  # the separators of the settings that can be written as TOML lists
     **dict.fromkeys(("voters", "kafka_listen", "kafka_advertised", "kafka_protocols", "sasl_mechanisms"), ","),
-    **dict.fromkeys(("group_consumer_assignors", "tls_principal_mapping_rules"), ","),
+    **dict.fromkeys(("group_consumer_assignors", "group_streams_rack_aware_assignment_tags", "tls_principal_mapping_rules"), ","),
     "super_users": ";",
     "oauth_scope": " ",
 }

@@ -11,14 +11,14 @@ from quorumlog.metadata.configs.broker import BROKER_SETTINGS
 from .address import Address, parse_address, parse_voters
 from .described import security_values
 from .fields import as_text, broker_setting, setting
-from .sharing import ShareSettings
+from .streams import StreamsSettings
 
 LEADER_SELECTOR = "org.apache.kafka.common.replica.LeaderSelector"
 RACK_AWARE_SELECTOR = "org.apache.kafka.common.replica.RackAwareReplicaSelector"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class NodeConfig(ShareSettings):
+class NodeConfig(StreamsSettings):
     """All settings with which a node starts. `load_config` builds and validates it."""
 
     node_id: int = setting("Id of this node. It is unique in the cluster.", minimum=0)

@@ -52,6 +52,7 @@ SUBJECTS = {
     "Replication and failover": "replica session_ heartbeat_ leader_ partitions_ refresh_ shutdown_",
     "Metadata quorum": "quorum_ election_ raft_ snapshot_",
     "Share groups": "group_share_ errors_",
+    "Streams groups": "group_streams_",
     "Consumer groups": "group_ offset",
     "Transactions": "transaction",
     "Connections and requests": "request_ response_ connection pipelined_ fetch_",

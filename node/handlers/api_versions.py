@@ -1,8 +1,10 @@
-# ApiVersions, v0 to v4
+# ApiVersions, v0 to v5
 # v1: throttle time    v3: flexible, client software name and version, features    v4: features may have a minimum of 0
+# v5: the cluster and the node that the client expects (KIP-1242)
 """Returns the APIs and versions that this node offers, which are exactly those in the table, and the cluster's features."""
 
 from quorumlog.metadata.features.shares import SHARE_GROUPS
+from quorumlog.metadata.features.streams import STREAMS_GROUPS
 from quorumlog.metadata.image import Image
 from quorumlog.metadata.levels import FEATURE, SUPPORTED
 from quorumlog.wire import requests
@@ -32,7 +34,8 @@ def features_of(image: Image) -> tuple[VersionedFeature, ...]:
     share = VersionedFeature(
         "share.version", 0, 2, 2 if image.level >= SHARE_GROUPS.level else 0
     )  # KIP-932; 2 adds dead-letter topics
-    return tuple(sorted((*FIXED, own, share), key=lambda feature: feature.name))
+    streams = VersionedFeature("streams.version", 0, 1, 1 if image.level >= STREAMS_GROUPS.level else 0)  # KIP-1071
+    return tuple(sorted((*FIXED, own, share, streams), key=lambda feature: feature.name))
 
 
 def handle_api_versions(services: ConnectionServices, call: Call[requests.ApiVersions | None]) -> Offered:
@@ -43,6 +46,10 @@ def handle_api_versions(services: ConnectionServices, call: Call[requests.ApiVer
     message = call.message
     if call.version >= 3 and not is_valid_client_software(message.client_software_name, message.client_software_version):
         return ErrorCode.invalid_request, apis
+    if (message.cluster_id is None) != (message.node_id == -1):  # a client names both or neither
+        return ErrorCode.invalid_request, apis
+    if (message.cluster_id, message.node_id) not in ((None, -1), (services.config.cluster_id, services.config.node_id)):
+        return ErrorCode.rebootstrap_required, apis
     if call.version >= 3:
         call.client.software = message.client_software_name, message.client_software_version
     return ErrorCode.none, apis, features_of(services.image), epoch
@@ -50,7 +57,7 @@ def handle_api_versions(services: ConnectionServices, call: Call[requests.ApiVer
 
 API = Api(
     key=ApiKey.API_VERSIONS,
-    versions=range(5),
+    versions=range(6),
     handle=handle_api_versions,
     permissions=(),
     encode=lambda version, body: (encode_api_versions(version, *body),),

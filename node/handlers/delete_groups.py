@@ -1,5 +1,5 @@
-# DeleteGroups, v0 to v2
-# v2: flexible
+# DeleteGroups, v0 to v3
+# v2: flexible    v3: error messages
 """Deletes groups without members, together with their offsets."""
 
 from quorumlog.coordinators.groups.shard import GroupShard
@@ -15,8 +15,7 @@ from .shared.groups import submit_to_each_group
 
 
 async def handle_delete_groups(services: CoordinatorServices, call: Call[requests.DeleteGroups]) -> responses.DeleteGroups:
-    results = await submit_to_each_group(services, call.message.groups_names, _delete, logs=True)
-    return {"results": [{"group_id": result["group_id"], "error_code": result["error_code"]} for result in results]}
+    return {"results": await submit_to_each_group(services, call.message.groups_names, _delete, logs=True)}
 
 
 def _delete(group_id: str, shard: GroupShard, waiter: Waiter) -> ShardResult:
@@ -25,7 +24,7 @@ def _delete(group_id: str, shard: GroupShard, waiter: Waiter) -> ShardResult:
 
 API = Api(
     key=ApiKey.DELETE_GROUPS,
-    versions=range(3),
+    versions=range(4),
     handle=handle_delete_groups,
     permissions=(RequiredPermission(DELETE, GROUP, "groups_names"),),
     audited=True,

@@ -1,5 +1,6 @@
-# TxnOffsetCommit, v0 to v5
+# TxnOffsetCommit, v0 to v6
 # v2: leader epochs    v3: flexible, the member that commits    v4: TRANSACTION_ABORTABLE    v5: takes part by itself (KIP-890)
+# v6: topic ids, GROUP_ID_NOT_FOUND and STALE_MEMBER_EPOCH (KIP-1319)
 """Commits offsets of a group as part of a transaction. They take effect when the transaction commits."""
 
 from typing import cast
@@ -77,6 +78,7 @@ def _refused(call: Call[requests.TxnOffsetCommit], code: ErrorCode) -> responses
         "topics": [
             {
                 "name": topic.name,
+                "topic_id": topic.topic_id,
                 "partitions": [
                     {"partition_index": partition.partition_index, "error_code": code} for partition in topic.partitions
                 ],
@@ -88,7 +90,7 @@ def _refused(call: Call[requests.TxnOffsetCommit], code: ErrorCode) -> responses
 
 API = Api(
     key=ApiKey.TXN_OFFSET_COMMIT,
-    versions=range(6),
+    versions=range(7),
     handle=handle_txn_offset_commit,
     permissions=(WRITE_TRANSACTION, READ_GROUP, RequiredPermission(READ, TOPIC, "topics.name")),
     parts=parts("topics.partitions", "topics.partitions"),

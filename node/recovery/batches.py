@@ -11,6 +11,7 @@ from quorumlog.coordinators.groups.consumer.records import CONSUMER_KEY_TYPES
 from quorumlog.coordinators.groups.records import GROUP_METADATA_KEY_TYPE, CommittedOffset, OffsetCommit
 from quorumlog.coordinators.groups.share.group import ShareGroup
 from quorumlog.coordinators.groups.share.records import MEMBER_TYPE, ShareChange, SharePosition
+from quorumlog.coordinators.groups.streams.records import STREAMS_KEY_TYPES
 from quorumlog.coordinators.results import LogRecord
 from quorumlog.partitions.producers.aborted import AbortedTransaction
 from quorumlog.registry.state import RegistryState
@@ -96,7 +97,7 @@ class GroupRecords:
         shares: dict[str, ShareGroup] = {}
         for key, (_, value) in sorted(self._last.items(), key=lambda item: item[1][0]):
             kind = int.from_bytes(key[:2], "big")
-            if value is None or kind in (GROUP_METADATA_KEY_TYPE, MEMBER_TYPE) or kind in CONSUMER_KEY_TYPES:
+            if value is None or kind in (GROUP_METADATA_KEY_TYPE, MEMBER_TYPE, *STREAMS_KEY_TYPES) or kind in CONSUMER_KEY_TYPES:
                 continue
             match record := decode_record(key, value):
                 case OffsetCommit(committed=CommittedOffset() as committed):

@@ -8,18 +8,17 @@ import dataclasses
 from collections.abc import Iterator, Mapping
 from typing import Any, get_args
 
-from kio.index import load_entity_schema
 from kio.schema.index import api_key_map
-from kio.static.constants import EntityType
 
 from quorumlog.wire.schema import MessageDirection, StructSchema, message_schema
+from tools.message_classes import message_class
 
 FINE_WITHOUT = {"error_code", "error_message", "throttle_time_ms"}  # 0 and null are true where all is well
 
 
 def missing_fields(key: int, version: int, body: Mapping[str, Any]) -> list[str]:
     """The paths of the fields without a default that this response lacks. A part with an error code needs no others."""
-    table = load_entity_schema(api_key_map[key], version, EntityType.response)
+    table = message_class(api_key_map[key], version, "response")
     return sorted(set(_missing(table, message_schema(key, version, MessageDirection.RESPONSE), body, ())))
 
 

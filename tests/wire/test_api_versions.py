@@ -38,7 +38,7 @@ def test_features_are_told_as_the_version_can_read_them(version: int) -> None:
     assert response.finalized_features_epoch == (12 if version >= 3 else -1)
 
 
-@pytest.mark.parametrize("version", [5, 99, -1])
+@pytest.mark.parametrize("version", [6, 99, -1])
 def test_unknown_versions_are_answered_in_v0(version: int) -> None:
     """A newer client reads v0, header and body, and asks again."""
     frame = encode_response_header(API_VERSIONS, version, 7) + encode_api_versions(version, ErrorCode.unsupported_version, APIS)

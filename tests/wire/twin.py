@@ -9,12 +9,12 @@ from types import NoneType
 from typing import Any, get_args, get_origin
 from uuid import UUID
 
-from kio.index import load_request_schema, load_response_schema
 from kio.schema.errors import ErrorCode
 from kio.serial import entity_writer
 
-from quorumlog.wire.catalogue import known_apis, known_versions
+from quorumlog.wire.catalogue import api_name, known_apis, known_versions
 from quorumlog.wire.schema import MessageDirection
+from tools.message_classes import message_class
 
 RANGES = {"int8": 8, "int16": 16, "int32": 32, "int64": 64}
 TIMES = ("timedelta_i32", "timedelta_i64", "datetime_i64")
@@ -28,7 +28,7 @@ def every_message(api_key: int) -> Iterator[tuple[int, MessageDirection]]:
 
 
 def table(api_key: int, version: int, direction: MessageDirection) -> type[Any]:
-    return (load_request_schema if direction is MessageDirection.REQUEST else load_response_schema)(api_key, version)
+    return message_class(api_name(api_key), version, direction.value)
 
 
 def encode(entity: Any) -> bytes:

@@ -59,7 +59,9 @@ def apis_page() -> str:
         first, last = api.versions[0], api.versions[-1]
         lines.append(f"| {names[key]} ({key}) | {first if first == last else f'{first}-{last}'} |")
     lines.append(
-        "\n## Not offered\n\nNodes use gRPC between them, also for the state of share groups. There are no streams groups.\n"
+        "\n## Not offered\n\nNodes use gRPC between them, also for the state of share groups.\n"
+        "UnregisterController is not needed, because each node registers as a broker. StreamsGroupTopologyDescriptionUpdate\n"
+        "serves only a plug-in of Kafka.\n"
     )
     lines.append(textwrap.fill(", ".join(name for key, name in names.items() if key not in API_TABLE), PAGE_WIDTH))
     return "\n".join(lines)

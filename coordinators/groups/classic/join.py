@@ -67,10 +67,12 @@ class Joins:
             return group
         if group is not None and group.type_name == SHARE:
             raise ClusterError(ErrorCode.inconsistent_group_protocol, f"group {message.group_id} is a share group")
+        if group is not None and not group.is_empty:
+            raise ClusterError(ErrorCode.inconsistent_group_protocol, f"{group.type_name} group {message.group_id} has members")
         if message.member_id != "":
             raise ClusterError(ErrorCode.unknown_member_id, f"there is no group {message.group_id} to return to")
         ClassicGroup(message.group_id).check_protocols(message.protocol_type, protocols_of(request))
-        for record in group.tombstones() if group is not None else ():  # an empty consumer group (KIP-848)
+        for record in group.tombstones() if group is not None else ():  # an empty consumer or streams group
             self._buffer.log(record)
         self._buffer.log(GroupMetadata(message.group_id, GroupState("", 0, None, None, times.wall_ms, ())))
         group = self._context.groups[message.group_id]

@@ -112,12 +112,7 @@ class ConsumerGroup:
     def check_transactional_commit(self, *, member_id: str, instance_id: str | None, generation: int) -> None:
         if generation < 0 and (not self.members or (member_id == "" and instance_id is None)):
             return  # older producers send no epoch
-        try:
-            _check_epoch_of(self.member(member_id), generation)
-        except ClusterError as error:
-            if error.code is ErrorCode.stale_member_epoch:  # TxnOffsetCommit does not have this code
-                raise ClusterError(ErrorCode.illegal_generation, error.message) from error
-            raise
+        _check_epoch_of(self.member(member_id), generation)
 
     def check_fetch(self, *, member_id: str | None, member_epoch: int) -> None:
         if member_id is None and member_epoch < 0:

@@ -84,7 +84,7 @@ def test_a_group_has_its_settings_altered(controller_of: ControllerOf) -> None:
         (SESSION, "60001", "45000 to 60000"),
         (HEARTBEAT, "4999", "5000 to 15000"),
         (HEARTBEAT, "soon", "whole number"),
-        ("streams.session.timeout.ms", "50000", f"known are {HEARTBEAT}, {SESSION}"),
+        ("classic.session.timeout.ms", "50000", f"known are {HEARTBEAT}, {SESSION}"),
     ],
 )
 def test_refusals_name_what_is_allowed(controller_of: ControllerOf, key: str, value: str, sentence: str) -> None:

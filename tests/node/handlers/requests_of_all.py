@@ -206,6 +206,17 @@ REQUESTS: dict[int, Requests] = {
         {"group_id": "consumer", "member_id": "stranger", "member_epoch": 9},
     ),
     69: ({"group_ids": ["consumer"]}, {"group_ids": ["nowhere"]}),
+    88: (
+        {
+            "group_id": "application",
+            "member_id": Fact.VERSION,
+            "rebalance_timeout_ms": 1_000,
+            "topology": {"subtopologies": [{"subtopology_id": "0", "source_topics": ["t"]}]},
+            **dict.fromkeys(("active_tasks", "standby_tasks", "warmup_tasks"), ()),
+        },
+        {"group_id": "application", "member_id": "stranger", "member_epoch": 9},
+    ),
+    89: ({"group_ids": ["application"]}, {"group_ids": ["nowhere"]}),
     # delegation tokens
     38: ({}, {"renewers": [{"principal_type": "Group", "principal_name": "g"}]}),
     39: ({"hmac": b"x"}, {"hmac": b"y"}),
@@ -230,8 +241,8 @@ REQUESTS: dict[int, Requests] = {
     ),
     25: ({**PRODUCER, "group_id": "g"}, {**ZOMBIE, "group_id": "g"}),
     28: (
-        {**PRODUCER, "group_id": "g", "generation_id": -1, "topics": [{"name": "t", "partitions": [COMMITTED]}]},
-        {**ZOMBIE, "group_id": "g", "generation_id": -1, "topics": [{"name": "t", "partitions": [COMMITTED]}]},
+        {**PRODUCER, "group_id": "g", "generation_id": -1, "topics": [{**TOPIC, "partitions": [COMMITTED]}]},
+        {**ZOMBIE, "group_id": "g", "generation_id": -1, "topics": [{**TOPIC, "partitions": [COMMITTED]}]},
     ),
     65: ({"transactional_ids": ["x"]}, {"transactional_ids": ["nobody"]}),
     66: ({}, {"state_filters": ["Odd"]}),

@@ -13,7 +13,7 @@ from tests.node.complete import missing_fields
 from tests.node.handlers.requests_of_all import REQUESTS, Fact
 from tests.node.handlers.stage import NodeHarness
 
-OFFSET_COMMIT, FIND_COORDINATOR, JOIN_GROUP, CREATE_TOPICS, INIT_PRODUCER_ID = 8, 10, 11, 19, 22
+OFFSET_COMMIT, FIND_COORDINATOR, JOIN_GROUP, CREATE_TOPICS, INIT_PRODUCER_ID, END_TXN = 8, 10, 11, 19, 22, 26
 GROUP, TRANSACTION = 0, 1
 ALWAYS_REFUSED = {  # by a node that is alone
     "elect_leaders": {ErrorCode.election_not_needed},
@@ -73,7 +73,7 @@ async def ordinary(ask: Ask, key: int, version: int, facts: dict[Fact, Any]) -> 
         body = await ask(key, version, {**asked, "member_id": body["member_id"]})
     if key == JOIN_GROUP:
         facts |= {Fact.MEMBER: body["member_id"], Fact.GENERATION: body["generation_id"]}
-    if key == INIT_PRODUCER_ID:
+    if key == INIT_PRODUCER_ID or (key == END_TXN and version >= 5):  # both give a new epoch
         facts |= {Fact.PRODUCER: body["producer_id"], Fact.EPOCH: body["producer_epoch"]}
     return body
 

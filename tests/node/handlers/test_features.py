@@ -41,7 +41,7 @@ def test_features_change() -> None:
         assert "no feature 'made.up'" in (await update(stage, ("made.up", 1)))[1]
         assert levels(stage) == newest
         assert await update(stage, (FEATURE, FIRST), kind=SAFE_DOWNGRADE) == AGREED
-        assert levels(stage) == newest | {FEATURE: FIRST, "share.version": 0}
+        assert levels(stage) == newest | {FEATURE: FIRST, "share.version": 0, "streams.version": 0}
         assert await update(stage, (FEATURE, SUPPORTED.most), ("group.version", 1)) == AGREED
         assert levels(stage) == newest
         assert stage.node.quorum.status().snapshot_index > 0, "an older version could start with it"

@@ -18,11 +18,13 @@ REQUIRED = {
     # groups
     "DESCRIBE GROUP/TRANSACTIONAL_ID": "find_coordinator",
     "READ GROUP": "join_group heartbeat leave_group sync_group",
-    "READ GROUP, DESCRIBE TOPIC": "consumer_group_heartbeat share_group_heartbeat",
+    "READ GROUP, DESCRIBE TOPIC": "consumer_group_heartbeat share_group_heartbeat streams_group_heartbeat",
     "READ GROUP, READ TOPIC": "offset_commit share_fetch share_acknowledge alter_share_group_offsets",
     "DESCRIBE GROUP": "describe_groups",
     "DESCRIBE GROUP or DESCRIBE CLUSTER": "list_groups",
-    "DESCRIBE GROUP, DESCRIBE TOPIC": "offset_fetch consumer_group_describe share_group_describe describe_share_group_offsets",
+    "DESCRIBE GROUP, DESCRIBE TOPIC": (
+        "offset_fetch consumer_group_describe share_group_describe describe_share_group_offsets streams_group_describe"
+    ),
     "DELETE GROUP": "delete_groups",
     "DELETE GROUP, READ TOPIC": "offset_delete delete_share_group_offsets",
     # transactions

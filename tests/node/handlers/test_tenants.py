@@ -51,7 +51,7 @@ SCOPES = {
             alter_configs create_partitions delete_groups incremental_alter_configs offset_delete describe_producers
             describe_transactions consumer_group_heartbeat consumer_group_describe describe_topic_partitions
             share_group_heartbeat share_group_describe share_fetch share_acknowledge describe_share_group_offsets
-            alter_share_group_offsets delete_share_group_offsets""",
+            alter_share_group_offsets delete_share_group_offsets streams_group_heartbeat streams_group_describe""",
         Scope.LISTS: "list_groups list_transactions",
         Scope.CLUSTER: """write_txn_markers describe_acls create_acls delete_acls alter_replica_log_dirs describe_log_dirs
             elect_leaders alter_partition_reassignments list_partition_reassignments describe_client_quotas alter_client_quotas
@@ -62,7 +62,16 @@ SCOPES = {
     }.items()
     for name in names.split()
 }
-NAMES = {"t", "g", "x", "offsets", "consumer", "queue", "workers"}  # of topics, groups and transactions in REQUESTS
+NAMES = {
+    "t",
+    "g",
+    "x",
+    "offsets",
+    "consumer",
+    "queue",
+    "workers",
+    "application",
+}  # of topics, groups and transactions in REQUESTS
 ALL_TOPICS = [(ApiKey.METADATA, 12, {"topics": None}), (ApiKey.DESCRIBE_TOPIC_PARTITIONS, 0, {"response_partition_limit": 999})]
 
 
@@ -538,6 +547,7 @@ def test_each_way_to_a_new_group_or_transactional_id_is_limited():
         assert await is_refused(ApiKey.INIT_PRODUCER_ID, "connect-cluster-acme.")
         for name in ("JOIN_GROUP", "CONSUMER_GROUP_HEARTBEAT", "SHARE_GROUP_HEARTBEAT", "ALTER_SHARE_GROUP_OFFSETS"):
             assert await is_refused(ApiKey[name]), name
+        assert await is_refused(ApiKey.STREAMS_GROUP_HEARTBEAT)
         assert await alter(stage, GROUP, "acme.a", {"share.backoff.ms": "1"}) is None
         assert "2 groups would have settings" in await alter(stage, GROUP, "acme.b", {"share.backoff.ms": "1"})
         await limit("0")  # what exists goes on

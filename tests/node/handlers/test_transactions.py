@@ -157,7 +157,7 @@ def request_of(key: int, version: int, producer: ProducerIdAndEpoch = FIRST) -> 
             return {"markers": [{**wanted, "topics": [{"name": "t", "partition_indexes": [1, 7]}]}]}
         case 28:
             committed = {"partition_index": 0, "committed_offset": 5, "committed_metadata": "note"}
-            return {**whose, "group_id": "g", "topics": [{"name": "t", "partitions": [committed]}]}
+            return {**whose, "group_id": "g", "topics": [{"name": "t", "topic_id": topic_id("t"), "partitions": [committed]}]}
         case 65:
             return {"transactional_ids": ["x", "nobody", "x"]}
         case _:

@@ -22,6 +22,7 @@ JOINS, LEAVES, LEAVES_FOR_A_WHILE = 0, -1, -2
 class ConsumerMember(Member):
     """Owned by a workload."""
 
+    api = CONSUMER_GROUP_HEARTBEAT
     _epoch = JOINS
     _target: frozenset[Key] | None = None  # what it is to have; None while it has not been told
     _named: tuple[Key, ...] | None = None  # what it told last that it has
@@ -59,10 +60,10 @@ class ConsumerMember(Member):
         if says_all or self._named != has:
             self._say_what_is_given_up()
         self._is_to_say_all = True  # unless this is answered
-        answer = await self.coordinator.ask(CONSUMER_GROUP_HEARTBEAT, self._body(has, says_all=says_all))
+        answer = await self.coordinator.ask(self.api, self._body(has, says_all=says_all))
         if answer.code == ErrorCode.unreleased_instance_id:
             raise Unanswered("the instance's last process is not forgotten yet", may_be_done=False)
-        self._check(answer, "ConsumerGroupHeartbeat")
+        self._check(answer, "the heartbeat")
         self._named, self._is_to_say_all = has, False
         self._hear(answer, is_joining=is_joining)
 
@@ -99,8 +100,8 @@ class ConsumerMember(Member):
         now, epoch = self.client.now(), int(answer.body.member_epoch)
         self._heartbeat_at = now + answer.body.heartbeat_interval_ms / 1000
         self._epoch = epoch
-        if answer.body.assignment is not None:
-            self._later = answer.body.assignment
+        if (assignment := self._assignment_in(answer.body)) is not None:
+            self._later = assignment
             self._understand()
             self._say_what_is_given_up()
         if is_joining:
@@ -108,8 +109,11 @@ class ConsumerMember(Member):
         else:
             self.book.on_epoch(self.name, epoch, node_id=answer.node_id, now=now)
             self.book.on_shown(self.name, node_id=answer.node_id, asked_at=answer.asked_at)
-        if answer.body.assignment is not None and self._later is None:
+        if assignment is not None and self._later is None:
             self.book.on_told(self.name, self._target or (), node_id=answer.node_id, asked_at=answer.asked_at, now=now)
+
+    def _assignment_in(self, response: Struct) -> Struct | None:
+        return response.assignment
 
     def _understand(self) -> None:
         """An assignment names topics by id: those that it does not know yet, metadata has to explain."""
@@ -150,6 +154,6 @@ class ConsumerMember(Member):
         if self._epoch == JOINS:
             return
         epoch = LEAVES if self.instance_id is None else LEAVES_FOR_A_WHILE
-        body = self._body((), says_all=False) | {"member_epoch": epoch, "topic_partitions": None}
-        answer = await self.coordinator.ask(CONSUMER_GROUP_HEARTBEAT, body)
-        self._check(answer, "ConsumerGroupHeartbeat (leaving)")
+        body = {"group_id": self.plan.name, "member_id": self.member_id, "instance_id": self.instance_id, "member_epoch": epoch}
+        answer = await self.coordinator.ask(self.api, body)
+        self._check(answer, "the last heartbeat")

@@ -6,6 +6,7 @@ from dataclasses import dataclass, replace
 from .plan import BEGIN_S, COMPRESSIONS, ClientPlan, Op, TopicPlan, WorkloadPlan
 
 EAGER, COOPERATIVE, CONSUMER, MIXED, SIMPLE = "eager", "cooperative", "consumer", "mixed", "simple"
+STREAMS = "streams"
 SENDS_PER_S = 12
 POLLS_PER_S = 2
 
@@ -13,7 +14,8 @@ POLLS_PER_S = 2
 @dataclass(frozen=True, slots=True)
 class GroupPlan:
     """`protocol`: eager and cooperative are the classic one's two ways, consumer is KIP-848's; a mixed group has members that
-    speak either, each life as `speaks` says, so that the group changes its protocol; simple has no members at all.
+    speak either, each life as `speaks` says, so that the group changes its protocol; simple has no members at all;
+    streams is KIP-1071's.
     `statics`: so many of its members, the first, keep their instance id over all their lives.
     """
 
@@ -59,11 +61,14 @@ class GroupsPlan:
 
 
 def draw_groups(rng: random.Random, topics: tuple[str, ...], lasts_s: float, *, may_be_simple: bool = True) -> GroupsPlan:
-    """One to three groups; now and then one without members."""
+    """One to three groups; now and then also one without members, and one of Kafka Streams."""
     groups = [_draw_group(rng, f"g{number}", topics) for number in range(rng.randint(1, 3))]
     if may_be_simple and rng.random() < 0.4:
         groups.append(replace(_draw_group(rng, "simple", topics), protocol=SIMPLE, members=0, statics=0))
     ops = [op for number, group in enumerate(groups) for op in _draw_ops(rng, number, group, lasts_s)]
+    if rng.random() < 0.4:
+        groups.append(replace(_draw_group(rng, "app", topics), protocol=STREAMS))
+        ops += _draw_ops(rng, len(groups) - 1, groups[-1], lasts_s)
     return GroupsPlan(tuple(groups), tuple(sorted(ops, key=lambda op: op.at)))
 
 
@@ -115,7 +120,7 @@ def _time(rng: random.Random, lasts_s: float) -> float:
 
 def draw_group_settings(rng: random.Random) -> dict[str, int]:
     """Of every node: times shorter than any of a deployed cluster, and few partitions, so that groups share their fate."""
-    return {
+    settings = {
         "group_min_session_timeout_ms": 100,
         "group_consumer_min_session_timeout_ms": 100,
         "group_consumer_min_heartbeat_interval_ms": 10,
@@ -125,6 +130,9 @@ def draw_group_settings(rng: random.Random) -> dict[str, int]:
         "offsets_commit_timeout_ms": rng.choice((500, 2_000, 5_000)),
         "offsets_topic_num_partitions": rng.choice((1, 2, 4)),
     }
+    of_streams = {name.replace("consumer", "streams"): value for name, value in settings.items() if "consumer" in name}
+    of_streams["group_streams_initial_rebalance_delay_ms"] = settings["group_initial_rebalance_delay_ms"]
+    return settings | of_streams | {"group_streams_num_standby_replicas": 1}
 
 
 def draw_produced(rng: random.Random, nodes: int, lasts_s: float) -> WorkloadPlan:

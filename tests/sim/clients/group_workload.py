@@ -25,9 +25,10 @@ from .client import Client
 from .connection import OFFSET_COMMIT
 from .consumer_member import ConsumerMember
 from .coordinator import Coordinator, Unanswered
-from .group_plan import CONSUMER, COOPERATIVE, EAGER, MIXED, SIMPLE, GroupOp, GroupPlan, GroupsPlan
+from .group_plan import CONSUMER, COOPERATIVE, EAGER, MIXED, SIMPLE, STREAMS, GroupOp, GroupPlan, GroupsPlan
 from .member import Member, _by_topic, _worst_code, commit_body, offsets_of
 from .processes import Processes
+from .streams_member import StreamsMember
 from .workload import Hang, _all_of
 
 LOOK_EVERY_S = 0.1
@@ -158,7 +159,7 @@ class GroupWorkload:
         name = f"{plan.name}-{place}.{life}"
         instance_id = f"{plan.name}-static-{place}" if place < plan.statics else None
         speaks, book, client = plan.speaks(place, life), self.books[group], self._client(name)
-        kind = ConsumerMember if speaks == CONSUMER else ClassicMember
+        kind = {CONSUMER: ConsumerMember, STREAMS: StreamsMember}.get(speaks, ClassicMember)
         member = kind(name, plan, instance_id, client, book, self._processes, self._record, speaks=speaks)
         self._members[group, place] = member
         self._note(f"{name} begins, {speaks}")

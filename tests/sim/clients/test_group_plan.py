@@ -19,7 +19,7 @@ def test_drawn_groups_use_everything() -> None:
     plans = [draw_groups_plan(seed).groups for seed in range(60)]
     groups = [group for plan in plans if plan is not None for group in plan.groups]
     ops = [op for plan in plans if plan is not None for op in plan.ops]
-    assert {group.protocol for group in groups} == {"eager", "cooperative", "consumer", "mixed", "simple"}
+    assert {group.protocol for group in groups} == {"eager", "cooperative", "consumer", "mixed", "simple", "streams"}
     assert {op.action for op in ops} == {"join", "leave", "crash", "stall", "fetch", "commit"}
     assert any(group.statics for group in groups)
     joins = sum(op.action == "join" for op in ops)

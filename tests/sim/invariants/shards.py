@@ -1,7 +1,8 @@
 """What the coordinators of groups hold in memory, beside what their logs say.
 
 A shard is what its log says: one that is replayed anew is the same, but for what is never logged (who waits, timers). And in a
-group of KIP-848 no partition is with two members, counting those that have not said yet that they gave it up.
+group of KIP-848 no partition is with two members, counting those that have not said yet that they gave it up. The same holds
+for the active tasks of a streams group, where also no process has a task twice.
 """
 
 from collections.abc import Iterator, Mapping
@@ -12,6 +13,7 @@ from quorumlog.coordinators.groups.consumer.group import NOT_LOGGED, ConsumerGro
 from quorumlog.coordinators.groups.offsets import _committed
 from quorumlog.coordinators.groups.shard import GroupShard
 from quorumlog.coordinators.groups.share.group import ShareGroup
+from quorumlog.coordinators.groups.streams.group import StreamsGroup
 from quorumlog.node.coordination.led_groups import LedGroups
 from quorumlog.node.coordination.led_shard import ShardState
 from quorumlog.node.coordination.shard_log import replay_batches
@@ -43,6 +45,8 @@ class ShardWatch:
         for group in led._shard._context.groups.values():
             if isinstance(group, ConsumerGroup):
                 check_group(f"node {node_id}, group {group.group_id}", group)
+            elif isinstance(group, StreamsGroup):
+                check_streams_group(f"node {node_id}, group {group.group_id}", group)
 
     def finish(self, sight: Sight) -> int:
         """All is quiet: every shard is that of its log. How many were looked at."""
@@ -85,6 +89,21 @@ def check_group(place: str, group: ConsumerGroup) -> None:
                         )
 
 
+def check_streams_group(place: str, group: StreamsGroup) -> None:
+    holders: dict[object, str] = {}
+    for member_id, member in group.members.items():
+        epochs = [member.current.epoch, group.target_epoch, group.metadata.epoch]
+        if epochs != sorted(epochs):
+            raise Violation("epochs-follow", f"{place}: {member_id}, the targets and the group have the epochs {epochs}")
+        held = member.current.held
+        claims = [(task, "as an active task") for task in sorted(held.active)]
+        claims += [(task, f"in process {member.profile.process_id}") for task in sorted([*held.active, *held.standby])]
+        for task, how in claims:
+            if (task, how) in holders:
+                raise Violation("one-owner-at-a-time", f"{place}: {holders[task, how]} and {member_id} both have {task} {how}")
+            holders[task, how] = member_id
+
+
 def check_replayed(place: str, led: LedGroups) -> None:
     partition, live = led.partition, led._shard
     replayed = led._make_shard(live._context.image)
@@ -112,6 +131,8 @@ def logged_state(shard: GroupShard) -> Mapping[str, object]:
     for group_id, group in shard._context.groups.items():
         if isinstance(group, ConsumerGroup):
             state[f"group {group_id}"] = {name: value for name, value in vars(group).items() if name not in NOT_LOGGED}
+        elif isinstance(group, StreamsGroup):
+            state[f"group {group_id}"] = group
         elif isinstance(group, ShareGroup):
             state[f"group {group_id}"] = group.epoch, group.members, group.positions
         elif isinstance(group, ClassicGroup) and not _is_between_records(group):

@@ -38,6 +38,7 @@ from .scrubbing import SCRUBBING
 from .shares import SHARES
 from .sickness import SICKNESS
 from .storage import STORAGE
+from .streams import STREAMS
 from .tenants import TENANTS
 from .tiering import TIERING
 from .transactions import TRANSACTIONS
@@ -52,6 +53,7 @@ CATALOGUE: tuple[Mutant, ...] = (
     *CONTROLLER,
     *RAFT,
     *GROUPS,
+    *STREAMS,
     *GROWTH,
     *COMPACTION,
     *TRANSACTIONS,

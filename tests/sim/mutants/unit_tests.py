@@ -131,6 +131,14 @@ UNIT_TESTS = {
     "a-removed-voter-keeps-quiet": (
         "node/controller/test_voter_addresses.py::test_a_voter_that_moved_and_was_removed_is_found_by_one_that_still_counts_it"
     ),
+    "gives-a-process-a-task-twice": "coordinators/streams/test_groups.py::test_no_history_gives_a_task_two_owners[0]",
+    "takes-a-zombies-commit": (
+        "coordinators/streams/test_groups.py::test_a_commit_counts_only_for_tasks_that_the_member_has_kept"
+    ),
+    "runs-a-task-before-its-parent": (
+        "coordinators/streams/test_groups.py::test_the_task_of_a_new_partition_waits_for_its_parent"
+    ),
+    "downgrades-without-the-offsets": "coordinators/streams/test_groups.py::test_a_downgrade_leaves_only_the_offsets",
     "loads-up-to-the-mark": "node/coordination/test_groups.py::test_a_new_coordinator_reads_what_is_above_the_high_watermark",
     "tells-offsets-when-deposed": (
         "node/coordination/test_groups.py::test_a_deposed_leader_that_does_not_know_it_tells_no_old_offsets"

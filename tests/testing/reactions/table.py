@@ -123,4 +123,5 @@ NOT_COVERED = {
         ),
         "`calls` has no share group; `make clients` and `make chaos` use it without injected errors",
     ),
+    **dict.fromkeys(("StreamsGroupHeartbeat", "StreamsGroupDescribe"), "only Kafka Streams uses them, which `make streams` runs"),
 }

@@ -1,0 +1,226 @@
+"""Members of a streams group join, hand over tasks, commit and leave."""
+
+import random
+
+import pytest
+
+from quorumlog.coordinators.groups.codec import decode_record
+from quorumlog.coordinators.groups.streams.tasks import NO_TASKS
+from quorumlog.metadata.persistent import PersistentMap
+from quorumlog.wire.codes import ApiKey, ErrorCode
+
+from .stage import Stage, Thread, part, request, settle
+
+
+def test_the_first_assignment_waits_for_more_members():
+    stage = Stage(initial_rebalance_delay_ms=3_000)
+    a, b = settle(Thread(stage, "a"), Thread(stage, "b"))
+    assert (a.epoch, a.tasks, a.statuses, stage.group.state_name) == (1, NO_TASKS, ["ASSIGNMENT_DELAYED"], "Assigning")
+    stage.wait(3)
+    settle(a, b)
+    assert (a.roles, b.roles, a.statuses, stage.group.state_name) == (([0], []), ([1], []), [], "Stable")
+
+
+def test_a_crowd_that_joins_a_large_group_shares_one_assignment():
+    stage = Stage({"in": 1_000, "log": 1_000})
+    threads = settle(*(Thread(stage, name) for name in "abcd"))
+    assert stage.group.target_epoch == 2
+    stage.wait(1)
+    assert [len(thread.tasks.active) for thread in settle(*threads)] == [250] * 4
+
+
+def test_a_standby_task_becomes_active_in_one_step():
+    stage = Stage(num_standby_replicas=1)
+    a, b = settle(Thread(stage, "a"), Thread(stage, "b"))
+    assert (a.roles, b.roles) == (([0], [1]), ([1], [0]))
+    stage.wait(40)
+    b.beat()
+    stage.wait(5)
+    b.beat()
+    assert (b.roles, a.beat()) == (([0, 1], []), "unknown_member_id")
+
+
+def test_a_member_that_does_not_revoke_is_removed_also_by_the_next_coordinator():
+    stage = Stage()
+    (a,) = settle(Thread(stage, "a"))
+    (b,) = settle(Thread(stage, "b"))
+    a.beat(is_lost=True)
+    stage.fail_over()
+    assert settle(b)[0].tasks == NO_TASKS
+    stage.wait(10)
+    assert settle(b)[0].roles == ([0, 1], [])
+
+
+@pytest.mark.parametrize("seed", range(6))
+def test_no_history_gives_a_task_two_owners(seed):
+    """Responses are lost, members and coordinators change, and topics disappear. No member is fenced, and all ends stable."""
+    rng = random.Random(seed)
+    topics = {"in": 3, "r": 6, "log": 6}
+    stage = Stage(topics, part("0", "in", writes="r"), part("1", reads="r:6", logs="log"), num_standby_replicas=1)
+    threads = {}
+    for _ in range(250):
+        name = rng.choice("abc") + rng.choice("12")
+        thread = threads.setdefault(name, Thread(stage, name))
+        chance = rng.random()
+        if chance < 0.08 and thread.epoch:
+            assert threads.pop(name).beat(member_epoch=-1) is None
+        elif chance < 0.1:
+            stage.fail_over()
+        elif chance < 0.13:
+            stage.configure(num_standby_replicas=rng.randrange(3))
+            stage.change(rng.choice([topics, topics, topics | {"in": 5}, {}]))
+        else:
+            assert thread.beat(is_lost=chance > 0.8) is None
+        active = [task for thread in threads.values() for task in thread.tasks.active]
+        assert len(active) == len(set(active))
+    stage.change(topics)
+    assert sum(len(thread.tasks.active) for thread in settle(*threads.values())) == 9
+    assert stage.group.state_name == "Stable"
+    assert {name: thread.tasks for name, thread in threads.items()} == stage.group.targets
+
+
+def test_a_commit_counts_only_for_tasks_that_the_member_has_kept():
+    stage = Stage()
+    (a,) = settle(Thread(stage, "a"))
+    first_epoch = a.epoch
+    _, b = settle(a, Thread(stage, "b"))
+    assert stage.commit("a", a.epoch, 1) == stage.commit("a", a.epoch + 1, 0) == "stale_member_epoch"
+    b.beat(member_epoch=-1)
+    settle(a)
+    stage.fail_over()
+    for version, refusal in ((None, "stale_member_epoch"), (5, "illegal_generation"), (6, "stale_member_epoch")):
+        commits = [("a", first_epoch, 0), ("a", a.epoch, 1), ("a", first_epoch, 1), ("b", a.epoch, 1)]
+        codes = [stage.commit(*commit, transactional_version=version) for commit in commits]
+        assert codes == ["none", "none", refusal, "unknown_member_id"]
+    assert stage.commit("", -1, 0) == "unknown_member_id"
+    assert a.beat(member_epoch=first_epoch) == a.beat(member_epoch=99) == "fenced_member_epoch"
+
+
+def test_a_static_member_returns_to_its_tasks_without_a_rebalance():
+    stage = Stage(max_size=2)
+    a, b = settle(Thread(stage, "a", instance_id="pod"), Thread(stage, "b"))
+    successor = Thread(stage, "a2", instance_id="pod")
+    epoch = a.epoch
+    assert (successor.beat(), Thread(stage, "c").beat()) == ("unreleased_instance_id", "group_max_size_reached")
+    a.beat(member_epoch=-2)
+    stage.fail_over()
+    settle(b, successor)
+    assert (successor.tasks, successor.epoch, a.beat(member_epoch=epoch)) == (a.tasks, epoch, "fenced_instance_id")
+
+
+def test_a_shutdown_survives_a_failover_and_ends_with_the_last_member():
+    stage = Stage()
+    a, b = settle(Thread(stage, "a"), Thread(stage, "b"))
+    a.beat(member_epoch=-1, shutdown_application=True)
+    stage.fail_over()
+    assert settle(b)[0].statuses == ["SHUTDOWN_APPLICATION"]
+    stage.wait(45)
+    assert settle(Thread(stage, "c"))[0].statuses == []
+
+
+def test_endpoints_cover_all_threads_and_are_sent_after_each_change():
+    stage = Stage({"in": 3, "few": 1}, part("0", "in few"))
+    a, _, b = settle(*(Thread(stage, name, user_endpoint={"host": name[0], "port": 80}) for name in ("a1", "a2", "b")))
+    assert {
+        entry.user_endpoint.host: {topic.topic: topic.partitions for topic in entry.active_partitions}
+        for entry in a.response.partitions_by_user_endpoint
+    } == {"a": {"in": (0, 1), "few": (0,)}, "b": {"in": (2,)}}
+    epoch = a.response.endpoint_information_epoch
+    stage.fail_over()
+    a.beat(endpoint_information_epoch=epoch)
+    assert a.response.partitions_by_user_endpoint is None
+    b.beat(member_epoch=-1)
+    a.beat(endpoint_information_epoch=epoch)
+    assert len(a.response.partitions_by_user_endpoint) == 1
+
+
+def test_only_version_1_reports_missing_tags():
+    (a,) = settle(Thread(Stage(rack_aware_assignment_tags=("zone",)), "a"))
+    assert a.statuses == ["MISSING_CLIENT_TAGS"]
+    for fields in ({"version": 0}, {"client_tags": [{"key": "zone", "value": "1"}]}):
+        a.beat(**fields)
+        assert a.statuses == []
+
+
+def test_the_topology_changes_only_in_an_empty_group():
+    stage = Stage()
+    (a,) = settle(Thread(stage, "a"))
+    newer = {"epoch": 1, "subtopologies": [part("0", "in", logs="other")]}
+    assert Thread(stage, "b").beat(topology=newer) == "invalid_request"
+    a.beat(member_epoch=-1)
+    assert (Thread(stage, "b").beat(topology=newer), stage.to_create) == (None, {"other": 2})
+    (stale,) = settle(Thread(stage, "c"))
+    assert (stale.statuses, stage.to_create) == (["STALE_TOPOLOGY"], {})
+
+
+@pytest.mark.parametrize(
+    "fields",
+    [
+        {"member_id": " "},
+        {"member_id": "m" * 256},
+        {"topology": None},
+        {"member_epoch": 1},
+        {"member_epoch": -2, "topology": None},
+        {"member_epoch": -3, "topology": None},
+        {"standby_tasks": None},
+        {"active_tasks": [{"subtopology_id": "0", "partitions": [0]}]},
+        {"rebalance_timeout_ms": -1},
+        {"client_tags": [{"key": "k", "value": "v" * 500}]},
+        {"topology": {"subtopologies": [part(name, name * 200) for name in "xyz"]}},
+        {"topology": {"subtopologies": [part("0") | {"source_topic_regex": [".*"]}]}},
+    ],
+)
+def test_an_invalid_request_logs_nothing(fields):
+    stage = Stage()
+    stage.shard.limit_records(500)
+    assert (Thread(stage, "a").beat(**fields), stage.group) == ("invalid_request", None)
+
+
+def test_the_task_of_a_new_partition_waits_for_its_parent():
+    stage = Stage({"in": 1}, part("0", "in"))
+    (a,) = settle(Thread(stage, "a"))
+    stage.commit("a", a.epoch, 0, 3)
+    stage.change({"in": 2}, topic_configs=PersistentMap({"in": PersistentMap({"quorumlog.growth": "1>2:5"})}))
+    assert (settle(a)[0].roles, stage.offsets()) == (([0], []), [3, 0])
+    stage.commit("a", a.epoch, 0, 5)
+    assert settle(a)[0].roles == ([0, 1], [])
+
+
+def test_an_empty_group_changes_its_protocol_and_keeps_its_offsets():
+    def join_classic():
+        body = {"group_id": "app", "session_timeout_ms": 9_000, "protocol_type": "consumer", "protocols": [{"name": "stream"}]}
+        return stage.done(stage.shard.join(request(ApiKey.JOIN_GROUP, 3, body), stage.now, 0))
+
+    stage = Stage()
+    stage.commit("", -1, 0, 7)
+    (a,) = settle(Thread(stage, "a"))
+    stage.fail_over()
+    assert join_classic()["error_code"] is ErrorCode.inconsistent_group_protocol
+    a.beat(member_epoch=-1)
+    join_classic()
+    assert Thread(stage, "b").beat() == "group_id_not_found"
+    stage.fail_over()
+    assert (stage.group.type_name, stage.offsets()) == ("classic", [7])
+
+
+def test_a_downgrade_leaves_only_the_offsets():
+    stage = Stage()
+    (a,) = settle(Thread(stage, "a"))
+    stage.commit("a", a.epoch, 0, 7)
+    stage.change(level=4)
+    stage.wait(60)
+    assert (stage.offsets(), a.beat()) == ([7], "unsupported_version")
+    kinds = {type(decode_record(record.key, record.value)).__name__ for record in stage.compacted()}
+    assert kinds == {"OffsetCommit", "GroupMetadata"}
+
+
+def test_a_group_expires_only_without_members_and_leaves_no_record():
+    week_s = 7 * 86_400
+    stage = Stage(session_timeout_ms=2_000 * week_s)
+    (a,) = settle(Thread(stage, "a"))
+    stage.commit("a", a.epoch, 0, 7)
+    stage.wait(week_s + 1)
+    assert stage.offsets() == [7]
+    stage.wait(week_s)
+    stage.wait(600)
+    assert (stage.group, stage.compacted()) == (None, [])
