@@ -20,16 +20,18 @@ __all__ = ["Commit", "Group", "Groups", "Listing", "Member"]
 
 CONSUMERS = ("consumer", "")  # types of protocol; a group that only has offsets has none
 STATES = {"PreparingRebalance": "preparing_rebalancing", "CompletingRebalance": "completing_rebalancing"}  # as in librdkafka
+STATES["NotReady"] = "not_ready"  # a streams group whose topics are missing, or have the wrong partition counts
 NOT_OF_NEW_PROTOCOL = (ErrorCode.group_id_not_found, ErrorCode.unsupported_version)
 WITH_NAMES = range(2, 10)  # versions about offsets; later ones have ids of topics
 NO_GENERATION = -1
+STREAMS = "streams"
 
 
 @dataclass(frozen=True, slots=True)
 class Listing:
     """A group in the list of all groups.
 
-    `type` is "classic", "consumer" or "share"; `state` is "stable", "empty", ... Old servers leave both "unknown".
+    `type` is "classic", "consumer", "share" or "streams"; `state` is "stable", "empty", ... Old servers leave both "unknown".
     """
 
     id: str
@@ -46,6 +48,7 @@ class Member:
     client: str
     host: str
     assigned: tuple[TopicPartition, ...]
+    standby: tuple[TopicPartition, ...] = ()  # in a streams group: the input partitions of its standby tasks
 
 
 @dataclass(frozen=True, slots=True)
@@ -85,7 +88,7 @@ class Groups:
         self._transport = transport
 
     def all(self) -> dict[str, Listing]:
-        """List the consumer groups and share groups that the user may describe, by id and in order. All brokers must respond."""
+        """List the consumer, share and streams groups that the user may describe, sorted by id. All brokers must respond."""
 
         def attempt() -> list[Struct]:
             nodes = read_metadata(self._transport, ()).brokers  # anew: one that has failed is not in service for long
@@ -96,7 +99,7 @@ class Groups:
                 entry.group_id, _normalize(getattr(entry, "group_type", "")), _normalize(getattr(entry, "group_state", ""))
             )
             for entry in sorted(self._transport.persist(attempt), key=lambda entry: entry.group_id)
-            if entry.protocol_type in (*CONSUMERS, SHARE)
+            if entry.protocol_type in (*CONSUMERS, SHARE, STREAMS)
         }
 
     def find(self, group: str) -> Group | None:
@@ -135,6 +138,11 @@ class Groups:
                 for entry in self._transport.send(ApiKey.SHARE_GROUP_DESCRIBE, {"group_ids": rest}, node=node).groups:
                     if entry.error_code not in NOT_OF_NEW_PROTOCOL:
                         outcomes[entry.group_id] = _error(entry) or _consumer_group(entry, node, SHARE)
+            rest = [group for group in ids if outcomes.get(group) is None]
+            if rest and self._transport.version_of(ApiKey.STREAMS_GROUP_DESCRIBE, node=node) is not None:
+                for entry in self._transport.send(ApiKey.STREAMS_GROUP_DESCRIBE, {"group_ids": rest}, node=node).groups:
+                    if entry.error_code not in NOT_OF_NEW_PROTOCOL:
+                        outcomes[entry.group_id] = _error(entry) or _streams_group(entry, node, self._transport)
             return outcomes
 
         return self._transport.scatter(groups, send, self._transport.coordinators)
@@ -246,6 +254,35 @@ def _consumer_group(group: Struct, coordinator: Node, kind: str = "consumer") ->
 
     members = tuple(sorted(map(member, group.members), key=lambda described: described.id))
     return Group(group.group_id, kind, _normalize(group.group_state), group.assignor_name, coordinator, members)
+
+
+def _streams_group(group: Struct, coordinator: Node, transport: Transport) -> Group:
+    """Convert the description of a streams group, whose members have tasks, to one with the partitions that the tasks read."""
+    subtopologies = (group.topology and group.topology.subtopologies) or ()
+    inputs = {
+        part.subtopology_id: {*part.source_topics, *(topic.name for topic in part.repartition_source_topics)}
+        for part in subtopologies
+    }
+    names = sorted(set[str]().union(*inputs.values()))
+    topics = read_metadata(transport, names, node=coordinator).topics if group.members and names else {}
+
+    def partitions_of(tasks: Iterable[Struct]) -> tuple[TopicPartition, ...]:
+        partitions = [
+            TopicPartition(name, number)
+            for entry in tasks
+            for name in topics.keys() & inputs.get(entry.subtopology_id, ())
+            for number in entry.partitions
+            if number < len(topics[name].partitions)  # merged topics can differ in their partition counts
+        ]
+        return tuple(sorted(partitions))
+
+    def member(entry: Struct) -> Member:
+        active = partitions_of(entry.assignment.active_tasks)
+        standby = partitions_of((*entry.assignment.standby_tasks, *entry.assignment.warmup_tasks))
+        return Member(entry.member_id, entry.instance_id, entry.client_id, entry.client_host, active, standby)
+
+    members = tuple(sorted(map(member, group.members), key=lambda described: described.id))
+    return Group(group.group_id, STREAMS, _normalize(group.group_state), group.assignor_name or "", coordinator, members)
 
 
 def _classic_group(group: Struct, coordinator: Node) -> Group:

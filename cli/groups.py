@@ -99,8 +99,9 @@ def describe(group: str, admin: Admin, output: str) -> None:
     state = f"{description['state']}, {description['type']}"
     say(f"{group}: {state}, coordinator {coordinator}, lag {description['lag']}")
     if members:
-        rows = [member | {"assigned": [*map(with_hyphen, member["assigned"])]} for member in members]
-        print_rows(rows, output, columns=MEMBER_COLUMNS)
+        standby = ("standby",) if "standby" in members[0] else ()  # only in a streams group
+        rows = [member | {role: [*map(with_hyphen, member[role])] for role in ("assigned", *standby)} for member in members]
+        print_rows(rows, output, columns=(*MEMBER_COLUMNS, *standby))
         click.echo()
     if description["type"] == SHARE:
         print_rows(_share_rows(description), output, columns=SHARE_COLUMNS)

@@ -32,7 +32,11 @@ from .layout import LocalClusterError
 
 T = TypeVar("T")
 REQUEST_TIMEOUT_S = 15.0
-DESCRIBE_APIS = {"consumer": ApiKey.CONSUMER_GROUP_DESCRIBE, "share": ApiKey.SHARE_GROUP_DESCRIBE}
+DESCRIBE_APIS = {
+    "consumer": ApiKey.CONSUMER_GROUP_DESCRIBE,
+    "share": ApiKey.SHARE_GROUP_DESCRIBE,
+    "streams": ApiKey.STREAMS_GROUP_DESCRIBE,
+}
 CLIENT_ID = "quorumlog-testing"
 SOFTWARE = {"client_software_name": CLIENT_ID, "client_software_version": "1"}
 
@@ -177,15 +181,14 @@ class NodeProbe:
         return sum(member.group == group for member in self.group_members())
 
     def expel(self, member: GroupMember) -> None:
-        """Remove a member from its consumer group or share group. A member that has left already is ignored."""
+        """Remove a member from its group, of whichever type. A member that has left already is ignored."""
         gone = ErrorCode.unknown_member_id
         members = [{"member_id": member.member_id}]
         for result in self._request(ApiKey.LEAVE_GROUP, gone, group_id=member.group, members=members).members:
-            if _checked(result, gone).error_code:  # it may be a member of a share group
+            if _checked(result, gone).error_code:  # it may be a member of a share group or a streams group
                 leave = {"group_id": member.group, "member_id": member.member_id, "member_epoch": -1}
-                self._request(
-                    ApiKey.SHARE_GROUP_HEARTBEAT, gone, ErrorCode.group_id_not_found, ErrorCode.unsupported_version, **leave
-                )
+                for api in (ApiKey.SHARE_GROUP_HEARTBEAT, ApiKey.STREAMS_GROUP_HEARTBEAT):
+                    self._request(api, gone, ErrorCode.group_id_not_found, ErrorCode.unsupported_version, **leave)
 
     def transactions(self, *states: str) -> list[str]:
         """Return the transactional ids that this node coordinates and that are in one of these states."""

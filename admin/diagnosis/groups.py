@@ -10,7 +10,7 @@ from typing import Generic, TypeVar
 
 from quorumlog.admin.client import Admin
 from quorumlog.admin.errors import partly
-from quorumlog.admin.groups import Member
+from quorumlog.admin.groups import STREAMS, Member
 from quorumlog.admin.metadata import Topic
 from quorumlog.admin.settings.servers import Servers
 from quorumlog.admin.shares import SHARE, Start
@@ -88,6 +88,13 @@ class Owner:
     @property
     def places(self) -> list[TopicPartition]:
         return [TopicPartition(topic, int(number)) for topic, number in (name.split(":") for name in self.assigned)]
+
+
+@dataclass(frozen=True, slots=True)
+class StreamsOwner(Owner):
+    """A member of a streams group, also with the input partitions of its standby tasks."""
+
+    standby: tuple[str, ...]
 
 
 SomeOwner = TypeVar("SomeOwner", bound=Owner)
@@ -176,7 +183,7 @@ def describe_with_logs(admin: Admin, group: str) -> tuple[Description[Owner, Par
     partitions = _with_lags([_position(partition, committed, logs, owners) for partition in topic_partitions], starts)
     if lag_of(partitions):
         partitions = _in_records(partitions, counted_lags(admin, {group: description.coordinator}).get(group, {}))
-    members = tuple(map(_owner, description.members))
+    members = tuple(map(_streams_owner if description.type == STREAMS else _owner, description.members))
     heading = group, description.state, description.type, description.assignor, description.coordinator
     return Description(*heading, lag_of(partitions), members, tuple(partitions)), logs, topics
 
@@ -285,6 +292,10 @@ def _in_records(rows: list[PartitionLag], counted: Mapping[TopicPartition, int])
     The nodes count after the offsets were read, so the smaller value is used: newer records must not increase the lag.
     """
     return [replace(row, lag=min(row.lag, counted[row.place])) if row.lag and row.place in counted else row for row in rows]
+
+
+def _streams_owner(member: Member) -> Owner:
+    return StreamsOwner(*(*astuple(_owner(member)), tuple(f"{topic}:{number}" for topic, number in member.standby)))
 
 
 def _owner(member: Member) -> Owner:

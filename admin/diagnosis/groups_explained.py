@@ -106,7 +106,8 @@ def _with_sums(member: Owner, partitions: Sequence[TimedLag]) -> TimedOwner:
     """Return a member with the total lag, the oldest unread record and the newest commit of its partitions."""
     waiting = max((row.waiting_s for row in partitions if row.waiting_s is not None), default=None)
     commit = min((row.last_commit_s for row in partitions if row.last_commit_s is not None), default=None)
-    return TimedOwner(*(*astuple(member), lag_of(partitions), waiting, commit))
+    identity = member.member, member.instance, member.client, member.host
+    return TimedOwner(*identity, member.assigned, lag_of(partitions), waiting, commit)
 
 
 def _transactions_began_ms(admin: Admin, partitions: Sequence[TopicPartition]) -> dict[TopicPartition, int]:

@@ -275,6 +275,11 @@ def _no_members(rows: Rows) -> Iterator[Finding]:
 def _rebalance(group: TimedGroup) -> Iterator[Finding]:
     if group.state in STABLE:
         return
+    if group.state == "not_ready":
+        guess = "a source topic is missing, an internal topic cannot be created, or partition counts do not match."
+        advice = "The log of the application names the topic and the cause."
+        yield Finding("not_ready", "warning", "The streams group cannot assign any task.", guess=guess, advice=advice)
+        return
     observed = f"The group is changing its assignment ({group.state.replace('_', ' ')})."
     stalled = [row for row in group.partitions if row.stands_still and (row.rejoined_s or 0) > STUCK_S]
     if stalled and not any(row.advances for row in group.partitions):

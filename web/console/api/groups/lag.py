@@ -56,6 +56,7 @@ class GroupMember:
     client: str
     host: str
     assigned: Sequence[str]
+    standby: Sequence[str]  # in a streams group: the input partitions of its standby tasks
 
 
 @dataclass(frozen=True, slots=True)
@@ -186,7 +187,10 @@ def describe_group(viewer: Viewing, name: Name) -> GroupDetails:
         lags=viewer.history.group_lag_series(name),
         lags_s=viewer.history.group_lag_seconds_series(name),
         members=[
-            GroupMember(member.member, member.instance, member.client, member.host, member.assigned) for member in group.members
+            GroupMember(
+                member.member, member.instance, member.client, member.host, member.assigned, getattr(member, "standby", ())
+            )
+            for member in group.members
         ],
         partitions=[position(row) for row in group.partitions],
     )

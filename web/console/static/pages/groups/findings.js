@@ -23,6 +23,7 @@ const KINDS = {
   ahead: ["Ahead of the log", reset],
   rebalance: ["Rebalancing"],
   growth: ["New partitions wait", ({ first }) => link("Show the growth", "topic", { name: first.topic })],
+  not_ready: ["The topics of the application are not ready"],
   not_owned: ["Partitions without an owner"],
   transaction: ["An open transaction", () => link("Show the transactions", "transactions")],
   stuck: ["No progress", record],

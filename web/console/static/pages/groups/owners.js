@@ -45,7 +45,7 @@ export function Owners({ group, members }) {
   `;
 }
 
-function Owner({ id, label, host, partitions, lag, most }) {
+function Owner({ id, label, host, partitions, standby = [], lag, most }) {
   const topics = [...grouped(worst(partitions, TILES_MAX), (one) => one.topic)].slice(0, TOPICS_MAX);
   const hidden = partitions.length - topics.flatMap(([, tiles]) => tiles).length;
   return html`
@@ -53,11 +53,12 @@ function Owner({ id, label, host, partitions, lag, most }) {
       <div class="owner-head">
         <h3 title=${id}><${Text}>${label}<//></h3>
         ${partitions.length ? html`<span class="number"><span class="muted">lag </span><b>${count(lag)}</b></span>`
-        : html`<${Badge} tone="warn">idle<//>`}
+        : standby.length ? html`<${Badge}>standby<//>` : html`<${Badge} tone="warn">idle<//>`}
       </div>
       <small class="muted">
         ${host && html`<${Text}>${host.replace(/^\//, "")}<//>, `}${some(partitions.length, "partition")}
       </small>
+      ${standby.length > 0 && html`<small class="muted">standby for ${some(standby.length, "partition")}</small>`}
       ${topics.map(([name, tiles]) => html`
         <${Link} page="topic" name=${name} />
         <div class="tiles">${tiles.map((one) => html`<${Tile} ...${one} most=${most} />`)}</div>
