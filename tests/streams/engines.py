@@ -14,6 +14,8 @@ from typing import ClassVar
 
 from quorumlog.local.processes import Process, spawn
 from tests.clients import cache
+from tests.cluster.group_settings import configure_group
+from tests.streams.group_tool import GroupTool
 from tests.streams.judging import Told, latest
 
 HERE = Path(__file__).parent
@@ -132,6 +134,14 @@ class Engine(ABC):
         """Of how many lines these records tell: one of each, unless only the latest totals are judged."""
         return sum(total.lines for total in latest(told).values()) if "latest" in self.outputs else len(told)
 
+    def check_running(self) -> list[str]:
+        """Return what is wrong with the application when it has processed everything, and all nodes are back."""
+        return []
+
+    def check_stopped(self) -> list[str]:
+        """Return what is wrong after its output has been judged. The check may destroy its state."""
+        return []
+
     def start(self) -> None:
         for instance in self.instances:
             instance.start()
@@ -164,12 +174,14 @@ class KafkaStreams(Engine):
     prefix = "streams-app"
     outputs: ClassVar = {"totals": "streams-totals", "joined": "streams-joined"}
     changelog = "streams-app-totals-changelog"
+    instance_names = ("streams-1", "streams-2")
+    settings: ClassVar = STREAMS_SETTINGS
 
     def made(self) -> list[Instance]:
         self.version = cache.kafka_version()
         source = HERE / "java"
         command = [cache.java(), *JVM, *LOGGING, "-cp", f"{cache.java_classes(source)}:{cache.classpath(source)}", "Streams"]
-        return [Instance(name, [*command, *self._settings(name)], self.place.log(name)) for name in ("streams-1", "streams-2")]
+        return [Instance(name, [*command, *self._settings(name)], self.place.log(name)) for name in self.instance_names]
 
     def _settings(self, name: str) -> list[str]:
         own = {
@@ -181,7 +193,33 @@ class KafkaStreams(Engine):
             "name.customers": CUSTOMERS,
             **{f"name.{what}": topic for what, topic in self.outputs.items()},
         }
-        return [f"{key}={value}" for key, value in (own | STREAMS_SETTINGS).items()]
+        return [f"{key}={value}" for key, value in (own | self.settings).items()]
+
+
+class StreamsProtocol(KafkaStreams):
+    """The same application in a streams group (KIP-1071), with standby tasks and two threads in each instance."""
+
+    name = "streams-protocol"
+    prefix = "tasks-app"
+    outputs: ClassVar = {"totals": "tasks-totals", "joined": "tasks-joined"}
+    changelog = "tasks-app-totals-changelog"
+    instance_names = ("tasks-1", "tasks-2")
+    settings: ClassVar = {
+        **{name: value for name, value in STREAMS_SETTINGS.items() if not name.startswith(("consumer.", "num."))},
+        "group.protocol": "streams",
+        "num.stream.threads": "2",
+    }
+
+    def start(self) -> None:
+        times = {"streams.session.timeout.ms": "6000", "streams.heartbeat.interval.ms": "1000"}  # those of the classic group
+        configure_group(self.place.bootstrap, self.prefix, times | {"streams.num.standby.replicas": "1"})
+        super().start()
+
+    def check_running(self) -> list[str]:
+        return GroupTool(self.place.bootstrap, self.prefix).check_running(member_count=4, topic=LINES)
+
+    def check_stopped(self) -> list[str]:
+        return GroupTool(self.place.bootstrap, self.prefix).check_stopped(topic=LINES)
 
 
 class InPython(Engine):
@@ -265,6 +303,6 @@ class Spark(OneProcess):
     outputs: ClassVar = {"latest": topic}
 
 
-ENGINES: dict[str, type[Engine]] = {engine.name: engine for engine in (KafkaStreams, Quix, Faust, Flink, Spark)}
+ENGINES: dict[str, type[Engine]] = {engine.name: engine for engine in (KafkaStreams, StreamsProtocol, Quix, Faust, Flink, Spark)}
 USUAL = (KafkaStreams.name, Quix.name)
 """Run by default. The others run on request: they download up to 290 MB."""

@@ -42,6 +42,7 @@ class Killer:
     error: BaseException | None = None
     ended: threading.Event = field(default_factory=threading.Event)
     kinds: Sequence[str] = VICTIMS
+    group: str = ""  # its coordinator is the victim of the kind "group"
     _thread: threading.Thread | None = None
     _drawn: Iterator[str] | None = None
 
@@ -70,7 +71,7 @@ class Killer:
         self.strike(next(self._drawn))
 
     def strike(self, kind: str) -> None:
-        """Kill a process of this kind, which is one of VICTIMS, and wait until it is back."""
+        """Kill a process of this kind, which is one of `kinds`, and wait until it is back."""
         if kind == "engine":
             instance = self.chance.choice(self.instances)
             self.strike_other(instance.name, instance.kill_for)
@@ -97,6 +98,9 @@ class Killer:
     def _node(self, kind: str) -> tuple[int, str]:
         if kind == "controller":
             return controller(self.addresses[1]), "the active controller"
+        if kind == "group":
+            with RawConnection(self.addresses[1]) as node:
+                return node.ask("find_coordinator", 0, key=self.group).node_id, f"coordinator of group {self.group}"
         if kind == "coordinator" and (found := coordinators(self.addresses, self.prefixes)):
             name = self.chance.choice(sorted(found))
             return found[name], f"coordinator of transactions of {name}"

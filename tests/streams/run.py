@@ -13,7 +13,7 @@ import confluent_kafka
 
 from tests.clients.peers import Peer
 from tests.events import EventProducer, create_topic
-from tests.streams.engines import CUSTOMERS, LINES, Engine, KafkaStreams, Workspace
+from tests.streams.engines import CUSTOMERS, LINES, Engine, KafkaStreams, StreamsProtocol, Workspace
 from tests.streams.faults import Killer
 from tests.streams.judging import Told, judge_joined, judge_last, judge_totals, latest
 from tests.streams.lines import Work
@@ -76,6 +76,9 @@ def run(peer: Peer, kinds: Sequence[type[Engine]], work: Work, plan: Plan, direc
     feed = Feed(bootstrap, work, plan.seconds)
     prefixes, instances = [engine.prefix for engine in engines], [one for engine in engines for one in engine.instances]
     killer = Killer(peer, prefixes, instances, random.Random(plan.seed), plan.kills, tell)
+    if StreamsProtocol in kinds:
+        killer.group = StreamsProtocol.prefix
+        killer.kinds = (*killer.kinds, "group")
     make_topics(bootstrap, engines)
     fill_table(bootstrap, work)
     with ExitStack() as stack:
@@ -84,10 +87,11 @@ def run(peer: Peer, kinds: Sequence[type[Engine]], work: Work, plan: Plan, direc
             engine.start()
         play(courses, bootstrap, feed, killer, tell)
         for course in courses:
-            course.wrong += course.engine.stop()
+            course.wrong += course.engine.check_running() + course.engine.stop()
     tell("judging")
     for course in courses:
         judge(course, bootstrap, work)
+        course.wrong += course.engine.check_stopped()
     wrong = feed.wrong() + killer.wrong() + [f"the cluster has logged: {line}" for line in peer.bugs()]
     return Result(peer.name, plan.seed, work, courses, killer.strikes, feed.took_s, time.monotonic() - began, wrong)
 
