@@ -7,6 +7,9 @@ import pytest
 
 from quorumlog.admin import Admin
 from quorumlog.admin.retry import poll
+from quorumlog.web.console.api.records.internal import internal_json
+from tests.cluster.streams_group import start_application
+from tests.coordinators.streams.test_records import KAFKA
 from tests.web.shop import HUGE, member, write
 from tests.web.transacting import open_transaction
 
@@ -142,3 +145,16 @@ def test_the_marker_of_a_transaction_is_no_waiting_record(api, admin, cluster):
     assert finding("done").startswith("The group has no members, and has read everything.")
     assert api.get("group", name="done")["lag"] == "0"
     assert "1 record waits" in finding("behind")
+
+
+def test_a_streams_group_has_its_lag_and_its_standby_tasks(api, cluster):
+    start_application(cluster, "counting")
+    group = api.get("group", name="counting")
+    assert (group["type"], group["lag"], group["members"][0]["standby"]) == ("streams", "2", ["counting-in:1"])
+    api.get("group/explanation", name="counting")
+
+
+@pytest.mark.parametrize("index", range(len(KAFKA)))
+def test_the_records_of_streams_groups_are_shown_as_json(index):
+    _, key, value = KAFKA[index]
+    assert b'"type": "Streams' in internal_json("__consumer_offsets", bytes.fromhex(key), bytes.fromhex(value))[0]
