@@ -26,7 +26,7 @@ from ..kafka.authorization import AuthorizedRequest, check
 from ..kafka.permissions import DESCRIBE, READ_GROUP, TOPIC, RequiredPermission
 from ..kafka.services import Services
 from . import create_topics
-from .shared.groups import refusal, request_of
+from .shared.groups import request_of
 
 CREATE_VERSION = 7
 CREATE_TIMEOUT_MS = 2_000  # the response waits for the result; the next heartbeat tries again
@@ -43,8 +43,12 @@ def handle_streams_group_heartbeat(
     try:
         _check_may_describe_topics(services, call)
     except ClusterError as error:
-        return {"error_code": error.code, "error_message": error.message}
+        return _refused(error)
     return _respond(services, call, services.groups.submit_creating(call.message.group_id, heartbeat))
+
+
+def _refused(error: ClusterError) -> responses.StreamsGroupHeartbeat:
+    return {"error_code": error.code, "error_message": error.message, "status": []}
 
 
 def _check_may_describe_topics(services: Services, call: Call[requests.StreamsGroupHeartbeat]) -> None:
@@ -57,8 +61,9 @@ def _check_may_describe_topics(services: Services, call: Call[requests.StreamsGr
 
 async def _respond(services: Services, call: Call[Any], answer: Answer) -> responses.StreamsGroupHeartbeat:
     """Wait for the shard's reply, create the topics that it lists, and add the reasons for any failures to its status."""
-    outcome = await answer
-    body = refusal(outcome) if isinstance(outcome, ClusterError) else outcome
+    body = await answer
+    if isinstance(body, ClusterError):
+        return _refused(body)
     missing = body.pop(TOPICS_TO_CREATE, ())
     results = await _create(services, call, missing[:CREATED_AT_ONCE_MAX]) if missing else []
     failures = [

@@ -198,7 +198,7 @@ class StreamsGroups:
         else:
             self._remove(group, member)
         config = self._context.config_of(group.group_id)
-        self._context.buffer.reply(request.waiter, plain_response(member.member_id, message.member_epoch, config))
+        self._context.buffer.reply(request.waiter, plain_response(request, message.member_epoch, config))
 
     def on_timer(self, key: Key, now: float, wall_ms: int) -> None:
         """Remove a member whose session has expired, or which has not revoked its tasks within its rebalance timeout."""

@@ -18,17 +18,18 @@ from .topology import InternalTopic, Pairs
 
 TOPICS_TO_CREATE = "topics_to_create"  # a key of the reply that is meant for the handler, which removes it
 ACCEPTABLE_RECOVERY_LAG = 10_000  # Kafka's default. It concerns only warm-up tasks
-CLIENT_TAGS_VERSION = 1
+CLIENT_TAGS_VERSION = TASK_OFFSETS_VERSION = 1
 
 
-def plain_response(member_id: str, epoch: int, config: GroupConfig) -> Body:
+def plain_response(request: GroupRequest[requests.StreamsGroupHeartbeat], epoch: int, config: GroupConfig) -> Body:
     """Return the fields that each successful heartbeat gets, also that of a leaving member."""
+    reports_offsets = request.version >= TASK_OFFSETS_VERSION
     return {
-        "member_id": member_id,
+        "member_id": request.message.member_id,
         "member_epoch": epoch,
         "heartbeat_interval_ms": config.group_streams_heartbeat_interval_ms,
-        "task_offset_interval_ms": config.group_streams_task_offset_interval_ms,
-        "acceptable_recovery_lag": ACCEPTABLE_RECOVERY_LAG,
+        "task_offset_interval_ms": config.group_streams_task_offset_interval_ms if reports_offsets else 0,
+        "acceptable_recovery_lag": ACCEPTABLE_RECOVERY_LAG if reports_offsets else 0,
         "status": [],
         "endpoint_information_epoch": 0,
         "partitions_by_user_endpoint": None,
@@ -39,7 +40,7 @@ def heartbeat_response(
     group: StreamsGroup, member: Member, request: GroupRequest[requests.StreamsGroupHeartbeat], config: GroupConfig
 ) -> Body:
     """Return the response for a member that joins or stays, without its tasks."""
-    body = plain_response(member.member_id, member.current.epoch, config)
+    body = plain_response(request, member.current.epoch, config)
     if group.is_stale(member):  # the group's topics are not those for which its permissions were checked
         detail = f"the group runs topology epoch {group.topology.epoch}, so this member gets no tasks: upgrade the application"
         statuses = [Status(StatusCode.STALE_TOPOLOGY, detail)]
