@@ -39,7 +39,7 @@ REPORT = "REPORT"
 _STAGED = f"{WORK_DIRECTORY}/staged"
 _NEW = "new"
 _RAFT_DIRECTORY = "raft"
-_KEYS_OF_NODE = (first_users.KEY, ignored_rules.KEY, voter_addresses.KEPT_KEY)
+_KEYS_OF_NODE = (first_users.KEY, ignored_rules.KEY, ignored_rules.LAST_START_KEY, voter_addresses.KEPT_KEY)
 
 
 def prepare_store(

@@ -41,7 +41,7 @@ HARMLESS = """
     alter, recover, schema check, schema compatibility alter, schema compatibility test, schema diff, schema export,
     schema import, schema lint, schema register, stray salvage, subscriptions alter, subscriptions create, subscriptions pause,
     subscriptions resume, support-bundle, tail, tokens create, tokens renew, topics create, topics reassignments, transactions
-    find-hanging, queues pause, queues resume
+    find-hanging, queues pause, queues resume, nodes log-level
 """
 POSSIBLE = """
     acls create --user bob --operation read --resource topic:orders --deny; acls delete --user ann; balance run; balance stop

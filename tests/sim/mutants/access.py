@@ -27,4 +27,13 @@ ACCESS: tuple[Mutant, ...] = (
         seeds=20,
         judge="access",
     ),
+    Mutant(
+        name="secured-node-stays-open",
+        breaks="A node that was secured does not start without authentication.",
+        needs="An open node that is secured, and then loses its settings.",
+        edits=(
+            edit("quorumlog.node.controller.ignored_rules:IgnoredRules.__init__", ("if not self._would_ignore:", "if False:")),
+        ),
+        judge="unit",
+    ),
 )

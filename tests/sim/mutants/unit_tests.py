@@ -17,6 +17,9 @@ UNIT_TESTS = {
     "stores-no-reasons": "node/features/shares/test_workers.py::test_a_reason_survives_a_failover_before_its_dead_letter_record",
     "ends-locks-during-an-outage": "node/features/shares/test_scripts.py::test_script[own_worker_locks]",
     "lake-forgets-a-comparison": "lake/test_deletions.py::test_an_interrupted_comparison_is_repeated",
+    "secured-node-stays-open": (
+        "node/controller/test_ignored_rules.py::test_users_of_an_open_node_stop_it_only_after_it_had_other_settings"
+    ),
     "backup-follows-any-cluster": "admin/test_backup_history.py::test_another_cluster_with_the_same_id_changes_nothing",
     "backup-forgets-groups-of-deleted-topics": "admin/test_backup_history.py::test_a_deleted_topic_comes_back_with_its_groups",
     "backup-counts-a-late-marker": "admin/test_backup_cut.py::test_the_bounds_enclose_the_true_number_and_usually_meet",
