@@ -47,7 +47,8 @@ def queues() -> None:
     "--job-timeout",
     "job_timeout_ms",
     default="15m",
-    help="Time after which an unfinished attempt counts as failed: 15s to 1h.  [default: 15m]",
+    help="Time after which an unfinished attempt counts as failed: 15s to 1h. Our Python workers and Celery extend it while a "
+    "job runs.  [default: 15m]",
     **DURATION,
 )
 @click.option(
@@ -273,7 +274,7 @@ def _lines(queue: Queue) -> dict[str, str]:
     """Return the labels and texts that `queues describe` prints for a queue."""
     return {
         "queue": queue.name + (", in order by key" if queue.is_ordered else "") + (", paused" if queue.is_paused else ""),
-        "attempts": f"{queue.attempts}, each of at most {age(queue.job_timeout_ms / 1000)}",
+        "attempts": f"{queue.attempts}, each with a timeout of {age(queue.job_timeout_ms / 1000)}",
         "workers": f"{queue.workers}; one with a Kafka client holds up to {counted(queue.jobs_per_worker, 'job')}",
         "waiting": "unknown" if queue.waiting is None else f"{queue.waiting:,}",
         "running": f"{queue.running:,}",

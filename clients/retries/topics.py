@@ -52,7 +52,7 @@ def _prepare(admin: AdminClient, group: str, source: str, levels: int, existing:
             _create(admin, name, source, existing[source])
         elif len(existing[name].partitions) < count:
             change = admin.create_partitions([NewPartitions(name, count)], request_timeout=REQUEST_TIMEOUT_S)[name]
-            _wait(name, change, KafkaError.INVALID_PARTITIONS)
+            _wait(f"give the topic {name!r} {count} partitions", change, KafkaError.INVALID_PARTITIONS)
     return SourceTopic(count, levels)
 
 
@@ -66,7 +66,7 @@ def _create(admin: AdminClient, name: str, source: str, metadata: Any) -> None:
     replicas = max(len(partition.replicas) for partition in metadata.partitions.values())
     topic = NewTopic(name, len(metadata.partitions), replicas, config=config)
     change = admin.create_topics([topic], request_timeout=REQUEST_TIMEOUT_S)[name]
-    _wait(name, change, KafkaError.TOPIC_ALREADY_EXISTS)
+    _wait(f"create the topic {name!r}", change, KafkaError.TOPIC_ALREADY_EXISTS)
 
 
 def _settings(admin: AdminClient, source: str) -> dict[str, str]:
@@ -85,12 +85,12 @@ def _settings(admin: AdminClient, source: str) -> dict[str, str]:
     return inherited | {name: value for name, value in KEEPING_ALL.items() if name in described}  # if the cluster knows them
 
 
-def _wait(name: str, change: Any, code_of_others: int) -> None:
+def _wait(task: str, change: Any, code_of_others: int) -> None:
     """Wait for the creation of a topic or of partitions. Ignore the error `code_of_others`: another member was faster."""
     try:
         change.result(REQUEST_TIMEOUT_S)
     except KafkaException as error:
         if error.args[0].code() in REFUSALS:
-            raise RetriesError(f"create the topic {name!r}, or permit this client to do it") from error
+            raise RetriesError(f"{task}, or permit this client to do it") from error
         if error.args[0].code() != code_of_others:
             raise
