@@ -24,6 +24,12 @@ from .surface import python_api
 
 pytestmark = pytest.mark.slow
 
+# As in Kafka, whose tools take a described rate for a throttle. tests/node/handlers/test_as_kafka.py checks that they remain.
+DESCRIBED_ONLY_IF_SET = {
+    "setting of a broker: follower.replication.throttled.rate",
+    "setting of a broker: leader.replication.throttled.rate",
+    "setting of a broker: replica.alter.log.dirs.io.max.bytes.per.second",
+}
 # Each is run with `--output json`, by the versions that have it.
 QUESTIONS = """
 cluster status; cluster health; cluster events; topics list; topics describe orders; groups list; groups describe billing;
@@ -154,4 +160,4 @@ def test_apis_settings_metrics_and_json_fields_are_kept(released: Program, serve
     with running(released, tmp_path) as cluster:
         old = set(served_by(released, cluster))
     assert {"quorumlog topics list: [].name", "setting of a topic: retention.ms", "GET /readyz"} <= old
-    assert sorted(old - served) == []
+    assert old - served == old & DESCRIBED_ONLY_IF_SET
