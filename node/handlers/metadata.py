@@ -196,9 +196,21 @@ def _partitions(image: Image, topic: Topic, version: int, listener: str) -> Part
         partitions = [describe_partition(only_brokers, state) for _, state in sorted(topic.partitions.items())]
         described: responses.MetadataTopic = {"partitions": partitions}
         hide_leaders([described], only_brokers, listener, without_listener)
-        return partitions
+        return partitions if version else list(map(_without_offline_replicas, partitions))
 
     return CachedArray(len(topic.partitions), build)
+
+
+def _without_offline_replicas(partition: responses.MetadataTopicPartition) -> responses.MetadataTopicPartition:
+    """Return a partition for version 0, whose clients expect each replica among the brokers of the response."""
+    offline = partition["offline_replicas"]
+    if not offline:
+        return partition
+    return partition | {
+        "error_code": partition["error_code"] or ErrorCode.replica_not_available,
+        "replica_nodes": [node for node in partition["replica_nodes"] if node not in offline],
+        "isr_nodes": [node for node in partition["isr_nodes"] if node not in offline],
+    }
 
 
 def describe_partition(image: Image, state: PartitionState) -> responses.MetadataTopicPartition:

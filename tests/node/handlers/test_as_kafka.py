@@ -23,8 +23,8 @@ async def settings(node, kind, name, keys=None, client_id="client"):
     return {entry["name"]: entry["value"] for entry in result["configs"]}
 
 
-async def partitions_of(node, topic):
-    return (await node.ask_as(CLIENT, ApiKey.METADATA, 9, {"topics": [{"name": topic}]}))["topics"][0]["partitions"]
+async def partitions_of(node, topic, version=9):
+    return (await node.ask_as(CLIENT, ApiKey.METADATA, version, {"topics": [{"name": topic}]}))["topics"][0]["partitions"]
 
 
 async def leaders(node):
@@ -186,3 +186,13 @@ async def test_invalid_reassignments_and_new_partitions(cluster):
         assert await grow(*arguments) == {invalid}, arguments
     assert await grow(3, name="x") == {unknown}
     assert await leaders(node) == [1, 2]
+
+
+@on_nodes(2)
+async def test_only_the_first_version_of_metadata_hides_offline_replicas(cluster):
+    await cluster.create("t", [1, 2])
+    await cluster[2].stop()
+    assert await cluster[1].node.cluster.wait_until(lambda image: not image.is_live(2), timeout_s=30)
+    for version, expected in ((0, (ErrorCode.replica_not_available, [1])), (1, (ErrorCode.none, [1, 2]))):
+        (partition,) = await partitions_of(cluster[1], "t", version)
+        assert (partition["error_code"], list(partition["replica_nodes"])) == expected
