@@ -25,11 +25,14 @@ BODIES = {
 
 
 class Stored(msgspec.Struct):
-    """The partition and offset of a stored record. For a duplicate, those of the original."""
+    """The partition and offset of a stored record. For a duplicate, those of the original.
+
+    Rarely, the offset is null: the response with it was lost, and a later acknowledgment proves that the record is stored.
+    """
 
     topic: str
     partition: int
-    offset: int
+    offset: int | None
 
 
 @router.post("/topics/{topic}/records", **openapi_arguments(Stored, BODIES, as_types=[JSON]))
@@ -64,7 +67,7 @@ async def produce_body(
     (outcome,) = await caller.producers.send(target, [(record_key, value, partition, [*headers])], has_event_ids=has_id)
     if isinstance(outcome, AdminError):
         raise outcome
-    stored = Stored(topic, outcome.partition() or 0, outcome.offset() or 0)
+    stored = Stored(topic, outcome.partition() or 0, outcome.offset())
     if idempotency_key is not None:
         await caller.originals.check_stored(target, keyed, outcome)
     return respond(request, stored, JSON)
