@@ -75,13 +75,18 @@ class IgnoredRules:
         peers.serve_call(METHOD, respond)
 
     async def request_openness(self, peers: Peers, image: Image) -> list[pb.Openness]:
-        """Return whether each other node is open or secured, if `check` needs that. A silent or older node is neither."""
+        """Return whether each other node is open or secured, if `check` needs that.
+
+        A silent or older node counts as secured if it has registered a listener whose name this node does not know to be open.
+        """
+        open_names = {SecurityProtocol.PLAINTEXT, *(listener.name for listener in self._config.listeners)}
 
         async def request(node_id: NodeId) -> pb.Openness:
             try:
                 return parsed(pb.Openness, await peers.call(node_id, METHOD, b"", TIMEOUT_S))
             except PeerGone:
-                return pb.Openness()
+                names = {listener.name for listener in image.brokers[node_id].listeners}
+                return pb.Openness(is_secured=not names <= open_names)
 
         if not (self._would_ignore and _has_rules(image)):
             return []

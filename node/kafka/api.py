@@ -11,6 +11,7 @@ from typing import Any, Generic, Protocol, TypeVar
 from quorumlog.host.ports import Buffer
 from quorumlog.security.client import Client
 from quorumlog.wire.catalogue import api_name
+from quorumlog.wire.client.conversation import OWN_PREFIX
 from quorumlog.wire.codes import ApiKey
 
 from .large_requests import weight_of
@@ -39,12 +40,12 @@ class Call(Generic[Request]):
 
     @property
     def is_from_own_tool(self) -> bool:
-        """Whether the client id is that of quorumlog's commands, console, `Admin` or mirrors.
+        """Whether the client says that it is one of quorumlog's commands, console, `Admin` or mirrors.
 
-        Their released versions rely on a few responses that differ from Kafka's. Any client can claim such an id, so this must
+        Their released versions rely on a few responses that differ from Kafka's. Any client can claim that, so this must
         never decide a permission.
         """
-        return (self.client_id or "").startswith("quorumlog-")
+        return (self.client_id or "").startswith(OWN_PREFIX) or self.client.software[0].startswith(OWN_PREFIX)
 
 
 class RequestDecoder(Protocol[Decoded_co]):

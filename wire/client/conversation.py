@@ -14,6 +14,9 @@ from quorumlog.wire.encoding import Body
 from quorumlog.wire.headers import RequestHeader, encode_request_header, read_response_header
 
 ALL_VERSIONS = range(1 << 15)
+OWN_PREFIX = "quorumlog-"  # a node recognizes our tools by this, in their client id or in the name of their software
+OWN_SOFTWARE = {"client_software_name": "quorumlog-admin", "client_software_version": "1"}
+VERSIONS_WITH_SOFTWARE = range(3, 5)
 KEYS_UNAVAILABLE = "the keys of the identity provider cannot be read now"  # ends a node's message: SASL has only one error code
 
 
@@ -103,6 +106,8 @@ class Conversation:
         self.offered = {api.api_key: range(api.min_version, api.max_version + 1) for api in response.api_keys}
         if login is not None:
             yield from self.login_requests(login)
+        if not self._client_id.startswith(OWN_PREFIX) and self.version_of(ApiKey.API_VERSIONS, VERSIONS_WITH_SOFTWARE):
+            yield OutgoingRequest(ApiKey.API_VERSIONS, OWN_SOFTWARE, VERSIONS_WITH_SOFTWARE)
 
     def login_requests(self, login: SaslLogin) -> Generator[OutgoingRequest, Struct, None]:
         """Yield the requests of a SASL login, as part of `handshake_requests` or later to reauthenticate (KIP-368).

@@ -1,15 +1,17 @@
 """Whether a node may start without authentication in a cluster that has users or ACLs."""
 
+import asyncio
 import random
 import subprocess
 import sys
 from dataclasses import replace
+from unittest.mock import AsyncMock, Mock
 from uuid import UUID
 
 import pytest
 
 from quorumlog.admin import Admin
-from quorumlog.host.ports import WriteBatch
+from quorumlog.host.ports import PeerGone, WriteBatch
 from quorumlog.local.cluster import LocalProcesses, environment
 from quorumlog.local.layout import ReservedPorts
 from quorumlog.metadata.access.entries import AccessImage
@@ -20,7 +22,7 @@ from quorumlog.node.controller.first_users import parse_users, save_first_users
 from quorumlog.node.controller.ignored_rules import LAST_START_KEY, IgnoredRules
 from quorumlog.node.storage.opening import open_storage
 from quorumlog.proto.peers_pb2 import Openness
-from quorumlog.testing import LocalCluster
+from quorumlog.testing import Cluster, LocalCluster
 from tests.fakes.store import SimStore
 
 NODE = {"node_id": "1", "cluster_id": "c", "data_dir": "d", "voters": "1@h:1"}
@@ -94,6 +96,23 @@ def test_users_of_an_open_node_stop_it_only_after_it_had_other_settings(store, b
     results = [start(store, NEW, settings) for settings in ({}, {}, between)]
     assert results == ["warned", "warned", "started"]
     assert start(store, NEW, {}, others=[Openness(is_open=True)]) == "refused"
+
+
+@pytest.mark.parametrize(("listener", "is_secured"), [("PLAINTEXT", False), ("SASL_SSL", True), ("CLIENTS", True)])
+def test_a_silent_node_is_judged_by_its_registered_listeners(store, listener, is_secured):
+    rules = IgnoredRules(load_config(environment={}, overrides=NODE), store, NEW)
+    image = image_of(1, listener, WITH_USER)
+    image = replace(image, brokers=PersistentMap({2: replace(image.brokers[1], node_id=2)}))
+    silent = Mock(call=AsyncMock(side_effect=PeerGone(2, "no response")))
+    assert asyncio.run(rules.request_openness(silent, image)) == [Openness(is_secured=is_secured)]
+
+
+def test_our_admin_client_can_list_acls_on_an_open_node_under_any_client_id():
+    with (
+        Cluster(nodes=1, settings={"authorization": "auto"}) as cluster,
+        Admin(cluster.bootstrap_servers, client_id="ops") as admin,
+    ):
+        assert not admin.acls.describe()
 
 
 def test_a_new_disk_follows_the_other_nodes_and_a_forgotten_node_stays_refused(store):
