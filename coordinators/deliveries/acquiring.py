@@ -15,7 +15,7 @@ from quorumlog.wire.ids import Offset
 from .contents import BatchContents
 from .deliveries import DeliveryState
 from .ranges import Span, spans_of
-from .states import AcquisitionLock, DeadLetterCause, DeadLetterPending
+from .states import AcquisitionLock, Cohort, DeadLetterCause, DeadLetterPending
 
 # A batch is read in slices. Their size bounds by how much a fetch can exceed the limits of the group and of the member.
 SLICE_RECORDS, ORDERED_SLICE_RECORDS = 10_000, 64
@@ -37,6 +37,15 @@ class AcquisitionBudget:
     lock_duration_factor: int = 1
 
 
+@dataclass(slots=True)
+class _Isolation:
+    """The records that may still join a response of isolated records."""
+
+    deliveries: int  # their delivery count so far
+    end: Offset  # they are below this offset
+    room: int
+
+
 class Walk:
     """One pass over a partition's log that locks records for one ShareFetch.
 
@@ -56,6 +65,8 @@ class Walk:
         self._lock_deadline = now + demand.lock_duration_factor * deliveries.config.share_record_lock_duration_ms / 1000
         self._free = self._blocked = 0  # new records that this walk has made available, and queued for their keys
         self._deferred = 0  # consecutive new records, up to the latest, that have gone into backlogs
+        self._cohort: Cohort | None = None  # the records of this walk that are isolated if they fail again
+        self._isolation: _Isolation | None = None  # set if the response is only for isolated records
         self.offset = self._next_offset(0)  # the shell must offer the batch with this offset next; None when the walk is over
 
     @property
@@ -91,6 +102,9 @@ class Walk:
 
         After the first acquired record it is at least `least`, because the offsets in a response must ascend.
         """
+        if self._isolation is not None:
+            offset = self._deliveries.next_offset(least)
+            return offset if offset is not None and offset < self._isolation.end else None
         return self._deliveries.next_offset(least if self.acquired else 0) if self.demand.records > 0 else None
 
     def _read(self, end: Offset, contents: BatchContents | None) -> None:
@@ -135,32 +149,55 @@ class Walk:
         while (run := deliveries.available.run_from(offset, end)) is not None:
             delivered, run_end = run
             count = min(delivered, config.share_delivery_count_limit - 1)  # a failover alone must not exhaust a record
-            isolation_limit = _isolation_limit(count, config, batch_records) if count else None
             room = min(demand.records, deliveries.lock_room) if demand.is_exact else SLICE_RECORDS
-            if room <= 0 or (isolation_limit is not None and demand.has_records):
+            if self._isolation is None and count and count >= _isolated_from(config):
+                if demand.has_records:
+                    return False
+                self._isolation = self._isolate(count, offset, end, batch_records=batch_records, room=room)
+            isolation = self._isolation
+            if isolation is not None:
+                room = isolation.room if count == isolation.deliveries else 0
+            if room <= 0:
                 return False
             available_before = deliveries.available.size
-            spans = deliveries.available.take_first(offset, run_end, min(room, isolation_limit or room))
+            spans = deliveries.available.take_first(offset, run_end, room)
             deliveries.lock(spans, AcquisitionLock(count + 1, demand.member_id, self._now, self._lock_deadline))
+            locked_count = available_before - deliveries.available.size
             self.acquired += [(low, high, count + 1) for low, high in spans]
             taken += spans
             demand.has_records = True
-            demand.records = demand.records - (available_before - deliveries.available.size) if isolation_limit is None else 0
-            if isolation_limit is not None or spans[-1][1] < run_end:
+            demand.records -= locked_count
+            if isolation is not None:
+                demand.records = 0
+                isolation.room -= locked_count
+            elif count and count + 1 == _isolated_from(config):
+                self._extend_cohort(spans, locked_count)
+            if spans[-1][1] < run_end or (isolation is not None and not isolation.room):
                 return False
         return True
 
+    def _extend_cohort(self, spans: list[Span], size: int) -> None:
+        if self._cohort is None:
+            self._cohort = Cohort(*spans[0])
+            self._deliveries.cohorts.appendleft(self._cohort)
+        self._cohort.end = spans[-1][1]
+        self._cohort.size += size
 
-def _isolation_limit(deliveries: int, config: ShareConfig, batch_records: int) -> int | None:
-    """Return how many records with this many failed deliveries may be sent together, in a response of their own.
+    def _isolate(self, count: int, offset: Offset, end: Offset, *, batch_records: int, room: int) -> _Isolation:
+        """Decide how many records with `count` failed deliveries are sent together, beginning in the slice `offset` to `end`.
 
-    Return None if they need no isolation. A record that crashes its consumer must not use up the deliveries of its neighbours. A
-    queue sends such records one by one; other groups follow Kafka's rule.
-    """
-    if config.limits_members:
-        return 1
-    limit = config.share_delivery_count_limit
-    suspect_from = max(2, (limit + 1) // 2)
-    if deliveries < suspect_from:
-        return None
-    return 1 if deliveries == limit - 1 else max(1, batch_records >> (deliveries - suspect_from + 1))
+        A record that crashes its consumer must not use up the deliveries of its neighbours. A queue sends such records one by
+        one. Other groups halve the records that have failed together with each delivery, and make the last one alone, as in
+        Kafka. If their cohort is not known, the producer's batch takes its place.
+        """
+        config = self._deliveries.config
+        if config.limits_members or count == config.share_delivery_count_limit - 1:
+            return _Isolation(count, end, min(room, 1))
+        cohort = next((known for known in self._deliveries.cohorts if known.first <= offset < known.end), Cohort(offset, end))
+        size = max(cohort.size, batch_records) >> (count - _isolated_from(config) + 1)
+        return _Isolation(count, cohort.end, min(room, max(1, size)))
+
+
+def _isolated_from(config: ShareConfig) -> int:
+    """Return the number of failed deliveries after which records get a response of their own."""
+    return 1 if config.limits_members else max(2, (config.share_delivery_count_limit + 1) // 2)

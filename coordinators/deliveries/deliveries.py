@@ -31,7 +31,7 @@ Each change that must be stored raises `version`, and `steps` lists the transiti
 coordinator. The shell (node/features/shares/share_partition.py) holds each response back until the version that it saw is stored.
 """
 
-from collections import Counter
+from collections import Counter, deque
 from collections.abc import Iterable, Iterator, Sequence
 from heapq import heappop, heappush
 from itertools import repeat
@@ -49,11 +49,12 @@ from .contents import BatchContents
 from .keys import KeyOrder
 from .locks import Held, Locks
 from .ranges import INFINITY, RangeMap, Span, spans_of
-from .states import AcquisitionLock, DeadLetterCause, DeadLetterPending, Pause, State
+from .states import AcquisitionLock, Cohort, DeadLetterCause, DeadLetterPending, Pause, State
 
 PATIENCE_S = 0.1  # how long after the last acknowledgment reading may pause for busy keys
 REASONS_MAX = 2_000  # while so many records wait for the dead-letter topic, further ones lose their reasons
 GOLDEN_RATIO = 1.6180339887  # the fractions of its multiples are spread evenly
+COHORTS_MAX = 64
 DOUBLINGS_MAX = 31  # of the backoff
 QUEUE_MIN, FULL_QUEUES = 10, 100  # a key's queue holds 1/FULL_QUEUES of the limit of waiting records, at least QUEUE_MIN
 
@@ -76,6 +77,7 @@ class DeliveryState:
         self.backlogs = Backlogs()  # records beyond the full queues of their keys; kept if order by key is switched off
         self.order = KeyOrder(self.backlogs) if config.share_ordering == "key" else None
         self.replays: RangeMap[int] = RangeMap()  # for records that an operator has replayed: the number of the last replay
+        self.cohorts: deque[Cohort] = deque(maxlen=COHORTS_MAX)  # the latest first
         self.reached_offset = 0  # the highest start offset before a replay
         self.version = 1  # rises with each change that must be stored
         self.steps: list[Step] | None = None  # since the last write; None if the next write must be a full snapshot

@@ -4,6 +4,8 @@ from dataclasses import dataclass
 from enum import IntEnum
 from typing import NamedTuple
 
+from quorumlog.wire.ids import Offset
+
 
 class DeadLetterCause(IntEnum):
     """The reason why a record is not delivered again. The numbers are stored."""
@@ -42,3 +44,12 @@ class DeadLetterPending:
 
 
 State = int | AcquisitionLock | Pause | DeadLetterPending
+
+
+@dataclass(slots=True)
+class Cohort:
+    """The records that one response has delivered together, for the last time before they are isolated. It is not stored."""
+
+    first: Offset
+    end: Offset
+    size: int = 0  # the number of records, because there can be gaps
