@@ -313,15 +313,18 @@ class ShareFetch:
     def _records(self, partition_id: TopicIdPartition, taken: AcquiredRecords) -> Fields:
         """Return the response fields for a partition's acquired records, and charge their bytes to the metrics and the quota.
 
-        Adjacent ranges with the same delivery count are merged.
+        Adjacent ranges with the same delivery count are merged, until they have the request's `batch_size`.
         """
         services = self._services
         services.writes.traffic.bytes_out[self._shares[partition_id].partition.tp.topic] += taken.size
         if services.throttling.is_on:
             services.throttling.charge(CONSUMER_BYTE_RATE, self._call, taken.size)
         acquired: list[Fields] = []
+        batch_size = self._call.message.batch_size
+        merged_max = RECORDS_MAX if self._demand.is_exact or batch_size <= 0 else batch_size
         for first, end, count in taken.ranges:
-            if acquired and acquired[-1]["last_offset"] + 1 == first and acquired[-1]["delivery_count"] == count:
+            continues = acquired and acquired[-1]["last_offset"] + 1 == first and acquired[-1]["delivery_count"] == count
+            if continues and first - acquired[-1]["first_offset"] < merged_max:
                 acquired[-1]["last_offset"] = end - 1
             else:
                 acquired.append({"first_offset": first, "last_offset": end - 1, "delivery_count": count})

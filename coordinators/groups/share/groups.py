@@ -27,6 +27,7 @@ from .group import SHARE, LoadPositions, ShareGroup, assigned_partitions
 from .records import ShareChange, ShareGroupEpoch, ShareMember, SharePosition, ShareRecord
 
 JOIN_EPOCH, LEAVE_EPOCH = 0, -1
+FIRST_EPOCH = 2  # with a member, as in Kafka and in consumer groups
 MEMBER_ID_CHARACTERS_MAX = 255  # the id is stored with each lock
 EXPELLED_MAX = 1_000
 SUBSCRIPTION_BYTES_MAX = 256 << 10  # leaves room in a record for the assignment
@@ -129,7 +130,7 @@ class ShareGroups:
         changed = {member_id: partitions for member_id, partitions in assigned.items() if partitions != current[member_id]}
         if forced or changed:
             # Log the epoch first: if only some of the records are committed, members must still be sent what has changed.
-            self._log(ShareGroupEpoch(group.group_id, pb.Group(epoch=group.epoch + 1)))
+            self._log(ShareGroupEpoch(group.group_id, pb.Group(epoch=max(FIRST_EPOCH, group.epoch + 1))))
         for member_id, partitions in sorted(changed.items()):
             self._log(ShareMember(group.group_id, member_id, _with_assignment(group.members[member_id], partitions)))
 

@@ -206,7 +206,7 @@ async def test_a_partition_with_a_lock_is_not_unloaded(queue):
     await member.fetch()
     for _ in range(2):
         await asyncio.sleep(35)
-        await member.heartbeat(1)
+        await member.heartbeat(2)
     assert await member.acknowledge((0, 0, ACCEPT)) == ErrorCode.none
 
 

@@ -54,7 +54,7 @@ async def test_a_topic_that_is_created_again_has_nothing_of_the_old_position(que
     assert await queue.offsets() == []
     old, queue.topic_id = queue.topic_id, await queue.create("jobs")
     await queue.produce(2)
-    assert (await member.heartbeat(1))["assignment"]["topic_partitions"] == [{"topic_id": queue.topic_id, "partitions": [0]}]
+    assert (await member.heartbeat(2))["assignment"]["topic_partitions"] == [{"topic_id": queue.topic_id, "partitions": [0]}]
     assert await member.fetch(forgotten_topics_data=[{"topic_id": old, "partitions": [0]}]) == [(0, 1, 1)]
 
 
@@ -181,7 +181,7 @@ async def test_a_member_that_does_not_fetch_uses_up_no_deliveries(queue):
     member = await queue.member()
     await member.fetch()
     await asyncio.sleep(40)
-    await member.heartbeat(1)
+    await member.heartbeat(2)
     await asyncio.sleep(200)
     assert await (await queue.member("b")).fetch() == [(0, 0, 2)]
 

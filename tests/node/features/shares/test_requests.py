@@ -76,19 +76,29 @@ async def test_a_group_can_forbid_renewals(queue):
     assert await member.acknowledge((0, 0, RENEW), is_renew_ack=True) == ErrorCode.invalid_record_state
 
 
+@on_a_queue()
+async def test_acquired_ranges_end_with_the_batch_that_reaches_the_batch_size(queue):
+    for count in (2, 2, 5, 1):
+        await queue.produce(count)
+    member = await queue.member()
+    assert await member.fetch(batch_size=3) == [(0, 3, 1), (4, 8, 1), (9, 9, 1)]
+    assert await member.fetch([(0, 9, RELEASE)], batch_size=3, share_acquire_mode=1) == [(0, 9, 2)]
+
+
 @on_a_queue(partitions=3, group_share_max_size="2")
 async def test_members_join_are_fenced_and_expire(queue):
     a, b, c = [await queue.member(name, joins=False) for name in "abc"]
     first = await a.heartbeat(0)
+    assert first["member_epoch"] == 2
     assert first["assignment"]["topic_partitions"] == [{"topic_id": queue.topic_id, "partitions": [0, 1, 2]}]
     assert (await b.heartbeat(0))["assignment"]["topic_partitions"][0]["partitions"] == [2]
     assert (await c.heartbeat(0))["error_code"] == ErrorCode.group_max_size_reached
     assert (await c.heartbeat(1))["error_code"] == ErrorCode.unknown_member_id
     assert (await a.heartbeat(9))["error_code"] == ErrorCode.fenced_member_epoch
     for _ in range(2):  # the first response is lost
-        assert (await a.heartbeat(first["member_epoch"]))["member_epoch"] == 2
+        assert (await a.heartbeat(first["member_epoch"]))["member_epoch"] == 3
     await asyncio.sleep(40)
-    await a.heartbeat(2)
+    await a.heartbeat(3)
     await asyncio.sleep(10)
     (group,) = (await queue.ask(ApiKey.SHARE_GROUP_DESCRIBE, 1, {"group_ids": ["workers"]}))["groups"]
     assert [(one["member_id"], one["assignment"]["topic_partitions"][0]["partitions"]) for one in group["members"]] == [
