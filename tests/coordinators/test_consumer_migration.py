@@ -39,9 +39,10 @@ def classic_group(stage: ConsumerGroupHarness) -> ClassicGroup:
 
 def mixed_stage(policy: str = "bidirectional") -> ConsumerGroupHarness:
     """k speaks KIP-848, c (static) and d the classic protocol; d gave nothing up yet."""
-    stage = ConsumerGroupHarness({"t": 2}, GroupConfig(group_consumer_migration_policy=policy))
+    stage = ConsumerGroupHarness({"t": 2})
     stage.join("k", "t")
     stage.classic_join("d", "t")
+    stage.config = GroupConfig(group_consumer_migration_policy=policy)
     stage.read_trace()
     return stage
 
@@ -185,6 +186,16 @@ def test_a_classic_member_is_asked_for_an_id_first_and_for_a_protocol_that_all_h
     assert stage.classic_join("e", "t", **malformed)["error_code"] == ErrorCode.inconsistent_group_protocol
     assert stage.classic_join("e", "t", session_timeout_ms=1)["error_code"] == ErrorCode.invalid_session_timeout
     assert set(stage.group().members) == {"k", "d"}
+
+
+def test_without_migration_only_the_present_classic_members_may_join() -> None:
+    stage = mixed_stage(policy="disabled")
+    stage.join("s", "t", instance_id="s1")
+    for member, instance in (("", None), ("e", None), ("", "c1"), ("", "s1")):
+        answer = stage.classic_join(member, "t", group_instance_id=instance)
+        assert (answer["error_code"], answer["member_id"]) == (ErrorCode.inconsistent_group_protocol, "")
+    assert stage.classic_join("d", "t")["error_code"] == ErrorCode.none
+    assert set(stage.group().members) == {"k", "d", "s"}
 
 
 def test_a_classic_member_of_another_generation_or_protocol_is_refused() -> None:

@@ -18,7 +18,7 @@ from ..classic.consumer_protocol import PROTOCOL_TYPE, ClassicSubscription, read
 from ..classic.group import ClassicGroup
 from ..classic.join import MEMBER_ID_REQUIRED_VERSION, check_session_timeout, protocols_of, rebalance_timeout_ms
 from ..classic.leave import identities, leave_response
-from ..classic.replies import join_error, join_refused, static_rejoin_response, sync_error
+from ..classic.replies import join_error, static_rejoin_response, sync_error
 from ..context import Context
 from .checks import check_size, member_of, static_member_of
 from .group import ConsumerGroup, ConsumerMember
@@ -54,7 +54,8 @@ class ClassicMembers:
         try:
             self._join(request, now)
         except ClusterError as error:
-            self._buffer.reply(request.waiter, join_refused(request, error))
+            repeats_id = error.code is ErrorCode.invalid_session_timeout  # as in Kafka
+            self._buffer.reply(request.waiter, join_error(error.code, request.message.member_id if repeats_id else ""))
 
     def _join(self, request: GroupRequest[requests.JoinGroup], now: float) -> None:
         message = request.message
@@ -133,6 +134,10 @@ class ClassicMembers:
         message = request.message
         config = self._context.config_of(group.group_id)
         check_session_timeout(self._context, request)
+        if config.group_consumer_migration_policy == "disabled":
+            existing = _existing_member(group, request, member_id)
+            if existing is None or not existing.is_classic:  # a member that joined under another policy keeps working
+                raise ClusterError(ErrorCode.inconsistent_group_protocol, "group.consumer.migration.policy is disabled")
         check_size(group, member_id, config.group_consumer_max_size)
         if message.protocol_type != PROTOCOL_TYPE or not _shares_protocol(
             group, [protocol.name for protocol in message.protocols]
