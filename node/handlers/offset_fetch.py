@@ -33,6 +33,7 @@ OWN_ERROR_VERSION = 2
 ONLY_OWN_ERROR_VERSION = 4
 # Older consumers do not know these codes here. This one makes them search for the coordinator again, as in Kafka.
 REMAPPED = {ErrorCode.coordinator_not_available: ErrorCode.not_coordinator}
+ERRORS_OF_TOPICS = (ErrorCode.unknown_topic_id, ErrorCode.topic_authorization_failed)
 
 
 def handle_offset_fetch(
@@ -98,6 +99,13 @@ class _Permitted:
         return name is None or may_describe(self._services, self._call, ResourceType.TOPIC, name)
 
     def whole(self, body: responses.OffsetFetchGroup) -> responses.OffsetFetchGroup:
+        """Return the group's entry in the response. As in Kafka, denied topics and unknown ids follow the others."""
+        body = self._with_denials(body)
+        if body.get("error_code") or self._call.is_part:
+            return body
+        return {**body, "topics": sorted(body["topics"], key=_is_refused)}
+
+    def _with_denials(self, body: responses.OffsetFetchGroup) -> responses.OffsetFetchGroup:
         """Return the coordinator's reply with an authorization error inserted for each denied topic of the request.
 
         If the request is for all topics, those that the client may not describe are removed instead.
@@ -112,6 +120,10 @@ class _Permitted:
         answered = iter(body["topics"])
         pairs = zip(self._topics, self._refused, strict=True)
         return {**body, "topics": [_forbidden(topic) if is_refused else next(answered) for topic, is_refused in pairs]}
+
+
+def _is_refused(topic: responses.OffsetFetchGroupTopic) -> bool:
+    return any(partition.get("error_code") in ERRORS_OF_TOPICS for partition in topic["partitions"][:1])
 
 
 def _forbidden(topic: WantedTopic) -> responses.OffsetFetchGroupTopic:

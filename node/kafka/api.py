@@ -37,6 +37,8 @@ class Call(Generic[Request]):
     client: Client
     continues: bool = False
     """This is a later part of a very large request. What the first part has waited for need not be waited for again."""
+    is_part: bool = False
+    """This is any part of such a request. Its response must keep the order of its items, so that the parts can be joined."""
 
     @property
     def is_from_own_tool(self) -> bool:

@@ -146,7 +146,7 @@ class Dispatcher:
             return await self._handle(api, call)
         body = None
         async for part in self._large.iterate_with_pauses(split_message(call.message, parts.requested), part_items=1):
-            answer = await self._handle(api, replace(call, message=part.message, continues=body is not None))
+            answer = await self._handle(api, replace(call, message=part.message, continues=body is not None, is_part=True))
             body = answer if body is None else join(body, answer, parts.answered, part.depth)
         return body
 
