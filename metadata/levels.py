@@ -44,6 +44,7 @@ STANDBYS = 5  # a mirror stores the identity of its source and the report of its
 CUTS = 5  # a cluster takes cuts through its transactions, and a mirror advances from one to the next
 QUEUE_CONTROLS = 5  # a share group can be paused and purged
 WORKERS = 5  # an acknowledgment can have the delay of its retry, and a reason that the position stores
+GROUP_INTERVALS = 5  # consumer groups and streams groups can have an assignment interval among their settings
 REQUEST_IDS = 5  # the controller recognizes a request that a node repeats
 STREAMS_PROTOCOL = 5  # `__consumer_offsets` has the records of streams groups, and groups have their settings
 SUPPORTED = Levels(FIRST, UNCLEAN_EPOCHS)

@@ -13,6 +13,7 @@ from quorumlog.wire.ids import NO_TOPIC_ID
 
 from ..draft import Draft
 from ..elections import change_between, elect_missing_leaders
+from ..features.assignment_intervals import ASSIGNMENT_INTERVALS
 from ..features.conflicts import SWITCHES_OF_BROKERS, check_features
 from ..features.delays import CANCEL_BY_KEY
 from ..features.shares import JOB_QUEUES, PAUSES_AND_PURGES, SHARE_GROUPS
@@ -28,7 +29,7 @@ from ..tenants import check_configured_groups, check_dead_letter_owner, enforce_
 from .broker import BROKER_SETTINGS
 from .client_metrics import CLIENT_METRICS_SETTINGS, check_client_metrics
 from .dead_letters import check_dead_letter_topics, dead_letter_topic
-from .group import GROUP_SETTINGS, check_group_config
+from .group import ASSIGNMENT_INTERVAL_SETTINGS, GROUP_SETTINGS, check_group_config
 from .growth import check_growth
 from .maintenance import NODE_LISTS
 from .mirror import (
@@ -212,6 +213,7 @@ def _check_share_groups(draft: Draft, before: Image, resource: ResourceChanges) 
     image = draft.image
     is_group = resource.kind is ResourceKind.GROUP
     for settings, feature in (
+        (ASSIGNMENT_INTERVAL_SETTINGS, ASSIGNMENT_INTERVALS),
         (PAUSE_SETTINGS, PAUSES_AND_PURGES),
         (QUEUE_SETTINGS, JOB_QUEUES),
         (SHARE_GROUP_SETTINGS, SHARE_GROUPS),

@@ -5,11 +5,12 @@ which can be altered at any time, within the broker's bounds. `share.py` and `st
 """
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field, fields
+from dataclasses import dataclass, field, fields, replace
 from functools import lru_cache
 from typing import Any
 
 from quorumlog.wire.errors import ClusterError, ErrorCode
+from quorumlog.wire.ids import NodeId
 
 from ..image import Image
 from ..levels import QUEUES
@@ -21,13 +22,14 @@ from .setting import (
     SettingDefinition,
     SettingSource,
     SettingType,
+    Synonym,
     Value,
     broker_settings_table,
     choice_setting,
     describe_setting,
     int_setting,
+    layers,
     long_setting,
-    resource_layers,
     select_settings,
     table_of,
 )
@@ -166,6 +168,14 @@ COORDINATOR_SETTINGS = broker_settings_table(
     read_only=True,
 )
 
+# Accepted and stored, because tools and mirrors copy the settings of a group from Kafka.
+ASSIGNMENT_INTERVAL_SETTINGS = table_of(
+    [
+        int_setting(name, 1_000, "Has no effect: partitions are assigned at once.", f"group.{name}", most=15_000)
+        for name in ("consumer.assignment.interval.ms", "streams.assignment.interval.ms")
+    ]
+)
+
 # The settings that can be set on a group. `broker_name` is the broker setting that provides the default.
 GROUP_SETTINGS = table_of(
     [
@@ -183,6 +193,7 @@ GROUP_SETTINGS = table_of(
             "group.consumer.heartbeat.interval.ms",
             least=1,
         ),
+        *ASSIGNMENT_INTERVAL_SETTINGS.values(),
         *SHARE_GROUP_SETTINGS.values(),
         *STREAMS_GROUP_SETTINGS.values(),
     ]
@@ -277,14 +288,21 @@ def check_group_config(given: Mapping[str, str], broker_defaults: Mapping[str, s
 
 
 def describe_group_config(
-    image: Image, group_id: str, broker_defaults: Mapping[str, str], *, names: Iterable[str] | None = None
+    image: Image,
+    group_id: str,
+    broker_defaults: Mapping[str, str],
+    *,
+    names: Iterable[str] | None = None,
+    node_id: NodeId | None = None,
 ) -> list[ConfigDescription]:
-    """Return the DescribeConfigs entries of a group. As in Kafka, the group does not have to exist."""
+    """Return the DescribeConfigs entries of a group, as the broker `node_id` sees them.
+
+    As in Kafka, the group does not have to exist, and the synonyms always end with the default.
+    """
     given: Mapping[str, str] = image.group_configs.get(group_id, {})
-    return [
-        describe_setting(
-            setting,
-            resource_layers(setting, given, SettingSource.GROUP, broker_defaults.get(setting.broker_name, setting.default)),
-        )
-        for setting in select_settings(GROUP_SETTINGS, names)
-    ]
+    entries = []
+    for setting in select_settings(GROUP_SETTINGS, names):
+        own = [Synonym(setting.name, given[setting.name], SettingSource.GROUP)] if setting.name in given else []
+        synonyms = (*own, *layers(setting, image, broker_defaults, topic=None, node_id=node_id))
+        entries.append(replace(describe_setting(setting, synonyms), synonyms=synonyms))
+    return entries

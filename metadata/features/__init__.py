@@ -3,6 +3,7 @@
 Change here: add a declaration to the list.
 """
 
+from .assignment_intervals import ASSIGNMENT_INTERVALS
 from .compaction import COMPACTION
 from .deduplication import DEDUPLICATION
 from .delays import CANCELLATIONS_BY_KEY, DELAYS
@@ -17,6 +18,7 @@ from .tenants import STREAMS_EXEMPTION, TENANT_LIMITS, TENANTS
 from .tiering import TIERS
 
 FEATURES = (
+    ASSIGNMENT_INTERVALS,
     COMPACTION,
     DEAD_LETTERS,
     DEDUPLICATION,

@@ -1,6 +1,6 @@
 """The settings of groups: which value counts, and what is refused."""
 
-from dataclasses import fields
+from dataclasses import fields, replace
 
 import pytest
 
@@ -24,6 +24,7 @@ from ..given import image_of
 
 SET, DELETE, APPEND, _ = ConfigOperation
 SESSION, HEARTBEAT = "consumer.session.timeout.ms", "consumer.heartbeat.interval.ms"
+INTERVAL = "consumer.assignment.interval.ms"
 
 
 def with_group(**given: str) -> Image:
@@ -84,7 +85,7 @@ def test_a_group_has_its_settings_altered(controller_of: ControllerOf) -> None:
         (SESSION, "60001", "45000 to 60000"),
         (HEARTBEAT, "4999", "5000 to 15000"),
         (HEARTBEAT, "soon", "whole number"),
-        ("classic.session.timeout.ms", "50000", f"known are {HEARTBEAT}, {SESSION}"),
+        ("classic.session.timeout.ms", "50000", f"known are {INTERVAL}, {HEARTBEAT}, {SESSION}"),
     ],
 )
 def test_refusals_name_what_is_allowed(controller_of: ControllerOf, key: str, value: str, sentence: str) -> None:
@@ -110,13 +111,27 @@ def test_a_node_with_contradictions_does_not_start() -> None:
 
 
 def test_descriptions_say_where_a_value_comes_from() -> None:
-    """GROUP for the group's own; what the broker has is the default, as Kafka shows it."""
+    """GROUP for the group's own, and STATIC for the node's configuration, as in Kafka 4.3."""
     image = with_group(consumer_session_timeout_ms="55000")
     entries = describe_group_config(
         image, "readers", {"group.consumer.heartbeat.interval.ms": "6000"}, names=[HEARTBEAT, SESSION]
     )
     assert [(entry.name, entry.value, entry.source) for entry in entries] == [
-        (HEARTBEAT, "6000", SettingSource.DEFAULT),
+        (HEARTBEAT, "6000", SettingSource.STATIC),
         (SESSION, "55000", SettingSource.GROUP),
     ]
     assert [one.source for one in entries[1].synonyms] == [SettingSource.GROUP, SettingSource.DEFAULT]
+
+
+def test_synonyms_have_the_values_of_brokers_and_end_with_the_default() -> None:
+    brokers = {scope: PersistentMap({f"group.{INTERVAL}": value}) for scope, value in (("1", "20"), ("2", "99"), ("", "30"))}
+    image = replace(with_group(consumer_assignment_interval_ms="10"), broker_configs=PersistentMap(brokers))
+    entries = describe_group_config(image, "readers", {}, names=[INTERVAL, "share.auto.offset.reset"], node_id=1)
+    assert [[synonym.value for synonym in entry.synonyms] for entry in entries] == [["10", "20", "30", "1000"], ["latest"]]
+
+
+@pytest.mark.parametrize("level", [4, 5])
+def test_an_assignment_interval_needs_level_5(controller_of: ControllerOf, level: int) -> None:
+    controller = controller_of(replace(image_of(), level=level))
+    controller.decide(group_set((INTERVAL, "0")), 0.1)
+    assert ("readers" in controller.image.group_configs) == (level == 5)

@@ -27,6 +27,7 @@ def test_each_declared_feature_is_drawn_or_named_here() -> None:
         declared.SUBSCRIPTIONS,
         declared.SUBSCRIPTION_ADDITIONS,
         declared.CANCELLATIONS_BY_KEY,  # a growth switches it on
+        declared.ASSIGNMENT_INTERVALS,  # they have no effect
         declared.PAUSES_AND_PURGES,  # commands of an operator, which the scripts of share groups cover
         declared.JOB_QUEUES,  # each share group draws its settings
     )
