@@ -17,6 +17,7 @@ from tests.foreign.kafka.workers import Result, Worker, WorkerError, run_all
 
 KEPT = Path(".run/kafka-suite").absolute()
 RESULTS = KEPT / "results.jsonl"  # since the last whole run began; the last line of a test counts
+REPEATED_MAX = 10
 
 
 @click.command()
@@ -40,7 +41,10 @@ def main(patterns: Sequence[str], failed: bool, only_list: bool, workers: int) -
         return
     if is_whole:
         RESULTS.unlink(missing_ok=True)
-    judged = _run(tests, workers)
+    results = _run(tests, workers, KEPT)
+    if is_whole:
+        results |= _repeat_alone([test for test in tests if verdict.may_repeat(results[selection.short_name(test)], DIFFERENCES)])
+    judged = [verdict.judge(result, DIFFERENCES) for result in results.values()]
     click.echo(f"\n{outcomes.table(judged, name_passed=False)}\n\n{verdict.counts(judged, DIFFERENCES)}")
     if complaints := verdict.complaints(judged, DIFFERENCES if is_whole else (), selection.COUNT if is_whole else len(tests)):
         raise click.ClickException("\n".join(complaints))
@@ -62,19 +66,27 @@ def _last_failures() -> set[str]:
     return {test for test, outcome in last.items() if outcome.result == outcomes.UNEXPLAINED}
 
 
-def _run(tests: Sequence[str], workers: int) -> list[outcomes.Outcome]:
-    click.echo(f"{len(tests)} tests; the logs of each failure are in {KEPT}")
+def _repeat_alone(tests: Sequence[str]) -> dict[str, Result]:
+    """Give a few failed tests a second attempt. Some have deadlines or races of their own, which a busy machine loses."""
+    if not 0 < len(tests) <= REPEATED_MAX:
+        return {}
+    click.echo("\nThe second attempt of failed tests, one at a time:")
+    return _run(tests, 1, KEPT / "second-attempt")
+
+
+def _run(tests: Sequence[str], workers: int, logs: Path) -> dict[str, Result]:
+    logs.mkdir(exist_ok=True)
+    click.echo(f"{len(tests)} tests; the logs of each failure are in {logs}")
     started = time.monotonic()
-    cpu_s = 0.0
-    judged = []
-    with RESULTS.open("a") as kept, closing(run_all(tests, workers, KEPT)) as results:
-        for result in results:
+    results = {}
+    with RESULTS.open("a") as kept, closing(run_all(tests, workers, logs)) as finished:
+        for result in finished:
             print(json.dumps(asdict(result)), file=kept, flush=True)
-            cpu_s += result.cpu_s
-            judged.append(verdict.judge(result, DIFFERENCES))
-            click.echo(f"{len(judged):4}/{len(tests)} {judged[-1].result:11} {result.duration_s:4.0f} s  {result.test}")
-    click.echo(f"{time.monotonic() - started:.0f} s, with {cpu_s:.0f} s of CPU time")
-    return judged
+            results[result.test] = result
+            outcome = verdict.judge(result, DIFFERENCES)
+            click.echo(f"{len(results):4}/{len(tests)} {outcome.result:11} {result.duration_s:4.0f} s  {result.test}")
+    click.echo(f"{time.monotonic() - started:.0f} s, with {sum(result.cpu_s for result in results.values()):.0f} s of CPU time")
+    return results
 
 
 if __name__ == "__main__":

@@ -8,6 +8,7 @@ from quorumlog.local.memory.machine import Machine
 from quorumlog.local.memory.peers import MemoryPeers
 from quorumlog.local.memory.sockets import ReservedPort
 from quorumlog.node.kafka.connection import KafkaConnection
+from quorumlog.node.kafka.tls.contexts import context_of_listener
 from quorumlog.node.node import Node
 from quorumlog.node.tasks import Tasks
 from quorumlog.security.principal import Principal
@@ -29,6 +30,18 @@ class Broker(Machine):
     """A node that is no voter."""
 
     principals: Mapping[str, str]  # by listener: what the test's plug-in for principals calls the clients
+
+    async def crash(self) -> None:
+        await self.node.kafka.close()  # a kill in memory would leave the ports of TLS open
+        self.kill()
+
+    async def _start_node(self, process: Process, tasks: Tasks) -> None:
+        await super()._start_node(process, tasks)
+        for port, listener in zip(self.kafka, self.config.listeners, strict=True):
+            if listener.protocol.uses_tls:  # ports in memory have no TLS, so the node opens its own, as in a process
+                port.close()
+                port.release()
+                await self.node.kafka.start(listener, context_of_listener(self.config, listener))
 
     def _listen(self, port: ReservedPort, process: Process, make_protocol: Callable[[], KafkaConnection]) -> None:
         def connection() -> asyncio.Protocol:

@@ -9,13 +9,17 @@ import threading
 import time
 import traceback
 from collections.abc import Callable, Mapping
-from contextlib import ExitStack
+from contextlib import ExitStack, closing
 from logging.handlers import BufferingHandler
 
 from quorumlog.local.layout import LocalClusterError
 from quorumlog.local.memory.machine import Machine
 from quorumlog.local.memory.machines import ClusterArguments, Machines, running_machines
-from tests.foreign.kafka import views
+from quorumlog.local.memory.storage import MemoryStore
+from quorumlog.metadata.access.requests import AlterCredentials
+from quorumlog.metadata.image import Image
+from quorumlog.node.controller.first_users import save_first_users
+from tests.foreign.kafka import credentials, views
 from tests.foreign.kafka.machines import Broker, Controller
 from tests.foreign.kafka.settings import HOST, Listener, node_config
 
@@ -31,6 +35,7 @@ class Nodes:
     def __init__(self) -> None:
         self._machines: Machines | None = None
         self._cluster_id = ""
+        self._security: dict[str, str] = {}  # settings of all its nodes
         self._opened = ExitStack()
         self._lock = threading.RLock()  # for creating and closing
         self._ports = itertools.cycle(PORTS)
@@ -38,25 +43,35 @@ class Nodes:
         self._other_log = BufferingHandler(sys.maxsize)  # what belongs to no node, such as errors of the event loop
         logging.root.addHandler(self._other_log)
 
-    def create(self, cluster_id: str, properties: Mapping[str, str]) -> None:
+    def create(self, cluster_id: str, properties: Mapping[str, str], users: dict) -> None:
         """Start a cluster that has only its controller. If a test has several controllers, they share that one."""
         with self._lock:
-            if cluster_id != self._cluster_id:
+            if self._machines is None or cluster_id != self._cluster_id:
                 self.close()
                 self._cluster_id = cluster_id
                 self._machines = self._opened.enter_context(running_machines(ClusterArguments(0, {}, None, HOST, HOST)))
-                self._machines.run(self._start_controller(properties))
+                self._machines.run(self._start_controller(properties, credentials.first_users(**users)))
 
     def start(self, node_id: int, description: dict) -> dict[str, int]:
         """Start or restart a broker, wait until all nodes know it, and return the ports of its listeners."""
         return self._machines.run(self._start_broker(node_id, **description))
 
     def stop(self, node_id: int, is_clean: bool) -> None:
+        """End a broker. A clean stop takes only milliseconds in memory, so it also waits until the others know of it."""
         machine = self._machines.all[node_id]
         if is_clean:
             self._machines.run(machine.stop())
+            self._machines.run(
+                self._wait_until_all_know(lambda image: node_id not in image.brokers or image.brokers[node_id].fenced)
+            )
         else:
-            self._machines.call(machine.kill)
+            self._machines.run(machine.crash())
+
+    def catch_up(self, node_id: int) -> None:
+        """Wait until a broker has the metadata that the controller has now."""
+        index = self.view(CONTROLLER_ID, "metadata_index")
+        machine = self._machines.all[node_id]
+        self._machines.run(_wait(machine, lambda: views.metadata_index(machine.node) >= index))
 
     def view(self, node_id: int, name: str, *arguments: object) -> object:
         """Return what a function of views.py says about a node, or None if the node does not run."""
@@ -82,27 +97,37 @@ class Nodes:
     def finish_test(self) -> dict:
         """Close the cluster, and return the bugs since the last test, with the CPU time of this process."""
         self.close()
-        self._cluster_id = ""
         bugs, self._bugs = self._bugs, []
         return {"bugs": bugs, "cpu_s": time.process_time()}
 
-    async def _start_controller(self, properties: Mapping[str, str]) -> None:
+    async def _start_controller(self, properties: Mapping[str, str], users: AlterCredentials) -> None:
+        self._security = {"authorization": "none"} if users.changes else {}  # Kafka enforces ACLs only with an authorizer
         unused = [Listener("CONTROLLER", "PLAINTEXT", next(self._ports))]
-        config = node_config(properties, unused, cluster_id=self._cluster_id, node_id=CONTROLLER_ID, voter=CONTROLLER_ID)
+        config = node_config(
+            properties, self._security, unused, cluster_id=self._cluster_id, node_id=CONTROLLER_ID, voter=CONTROLLER_ID
+        )
         machine = self._machines.all[CONTROLLER_ID] = Controller(config, self._machines.surroundings, kafka=(), http=())
         machine.format()
+        with closing(MemoryStore(machine.medium)) as store:
+            save_first_users(store, users)
         machine.start()
         with asyncio.get_running_loop().skipping_idle_time():
             await _wait(machine, lambda: machine.node.controller.is_active)
 
     async def _start_broker(
-        self, node_id: int, properties: Mapping[str, str], protocols: Mapping[str, str], principals: Mapping[str, str]
+        self,
+        node_id: int,
+        properties: Mapping[str, str],
+        protocols: Mapping[str, str],
+        principals: Mapping[str, str],
+        tls_files: Mapping[str, str],
     ) -> dict[str, int]:
         machines = self._machines
         machine = machines.all.get(node_id)
         ports = machine.kafka if machine else [machines._reserve(HOST, next(self._ports)) for _ in protocols]
         listeners = [Listener(name, protocols[name], port.number) for name, port in zip(protocols, ports, strict=True)]
-        config = node_config(properties, listeners, cluster_id=self._cluster_id, node_id=node_id, voter=CONTROLLER_ID)
+        security = self._security | credentials.write_files(tls_files)
+        config = node_config(properties, security, listeners, cluster_id=self._cluster_id, node_id=node_id, voter=CONTROLLER_ID)
         if machine is None:
             machine = machines.all[node_id] = Broker(config, machines.surroundings, kafka=ports, http=())
             machine.format()
@@ -110,13 +135,19 @@ class Nodes:
         machine.principals = principals
         machine.start()
         await _wait(machine, lambda: machine.state == "ready")
-        await _wait(machine, lambda: all(peer.node.cluster.image.is_live(node_id) for peer in machines.all.values() if peer.node))
+        await self._wait_until_all_know(lambda image: image.is_live(node_id))
         return {listener.name: listener.port for listener in listeners}
+
+    async def _wait_until_all_know(self, holds: Callable[[Image], bool]) -> None:
+        machines = self._machines.all
+        await _wait(
+            machines[CONTROLLER_ID], lambda: all(holds(peer.node.cluster.image) for peer in machines.values() if peer.node)
+        )
 
 
 async def _wait(machine: Machine, is_ready: Callable[[], bool]) -> None:
     async with asyncio.timeout(START_TIMEOUT_S):
         while machine.node is None or not is_ready():
             if machine.state == "stopped":
-                raise LocalClusterError(f"node {machine.node_id} has ended during its start")
+                raise LocalClusterError(f"node {machine.node_id} has ended")
             await asyncio.sleep(0.01)

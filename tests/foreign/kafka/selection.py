@@ -6,16 +6,22 @@ from fnmatch import fnmatchcase
 COUNT = 971
 PACKAGES = {
     "kafka.api": """
-        AuthorizerIntegrationTest PlaintextAdminIntegrationTest PlaintextConsumerTest TransactionsTest
+        AuthorizerIntegrationTest DelegationTokenEndToEndAuthorizationWithOwnerTest PlaintextAdminIntegrationTest
+        PlaintextConsumerTest SaslClientsWithInvalidCredentialsTest SaslScramSslEndToEndAuthorizationTest SslConsumerTest
+        SslEndToEndAuthorizationTest SslProducerSendTest TransactionsTest
     """,
     "kafka.server": """
-        ConsumerGroupDescribeRequestTest ConsumerGroupHeartbeatRequestTest ConsumerProtocolMigrationTest CreateTopicsRequestTest
+        AlterUserScramCredentialsRequestNotAuthorizedTest AlterUserScramCredentialsRequestTest ConsumerGroupDescribeRequestTest
+        ConsumerGroupHeartbeatRequestTest ConsumerProtocolMigrationTest CreateTopicsRequestTest
+        DelegationTokenRequestsOnPlainTextTest DelegationTokenRequestsTest DelegationTokenRequestsWithDisableTokenFeatureTest
         DeleteGroupsRequestTest DeleteRecordsRequestTest DeleteTopicsRequestTest DescribeClusterRequestTest
-        DescribeGroupsRequestTest EdgeCaseRequestTest FetchFromFollowerIntegrationTest FetchRequestMaxBytesTest FetchRequestTest
-        HeartbeatRequestTest JoinGroupRequestTest LeaveGroupRequestTest ListGroupsRequestTest ListOffsetsRequestTest
-        OffsetCommitRequestTest OffsetDeleteRequestTest OffsetFetchRequestTest OffsetsForLeaderEpochRequestTest
-        ProduceRequestTest ShareFetchAcknowledgeRequestTest ShareGroupDescribeRequestTest ShareGroupHeartbeatRequestTest
-        SyncGroupRequestTest TxnOffsetCommitRequestTest WriteTxnMarkersRequestTest
+        DescribeGroupsRequestTest DescribeUserScramCredentialsRequestNotAuthorizedTest DescribeUserScramCredentialsRequestTest
+        EdgeCaseRequestTest FetchFromFollowerIntegrationTest FetchRequestMaxBytesTest FetchRequestTest HeartbeatRequestTest
+        JoinGroupRequestTest LeaveGroupRequestTest ListGroupsRequestTest ListOffsetsRequestTest OffsetCommitRequestTest
+        OffsetDeleteRequestTest OffsetFetchRequestTest OffsetsForLeaderEpochRequestTest ProduceRequestTest
+        SaslApiVersionsRequestTest ShareFetchAcknowledgeRequestTest ShareGroupDescribeRequestTest ShareGroupHeartbeatRequestTest
+        StreamsGroupDescribeRequestTest StreamsGroupHeartbeatRequestTest SyncGroupRequestTest TxnOffsetCommitRequestTest
+        WriteTxnMarkersRequestTest
     """,
     "org.apache.kafka.clients": """
         TransactionsExpirationTest TransactionsWithMaxInFlightOneTest
@@ -26,7 +32,7 @@ PACKAGES = {
     """,
     "org.apache.kafka.clients.consumer": """
         ConsumerTopicCreationTest PlaintextConsumerAssignTest PlaintextConsumerCommitTest PlaintextConsumerFetchTest
-        PlaintextConsumerSubscriptionTest PlaintextConsumerTest ShareConsumerTest
+        PlaintextConsumerSubscriptionTest PlaintextConsumerTest SaslPlainPlaintextConsumerTest ShareConsumerTest
     """,
     "org.apache.kafka.clients.producer": """
         ProducerCompressionTest ProducerFailureHandlingTest ProducerIntegrationTest ProducerSendWhileDeletionTest
@@ -36,7 +42,7 @@ PACKAGES = {
     """,
     "org.apache.kafka.tools": """
         ClusterToolTest ConfigCommandIntegrationTest DeleteRecordsCommandTest FeatureCommandTest GetOffsetShellTest
-        LeaderElectionCommandTest LogDirsCommandTest MetadataQuorumCommandTest TopicCommandTest
+        LeaderElectionCommandTest LogDirsCommandTest MetadataQuorumCommandTest TopicCommandTest UserScramCredentialsCommandTest
     """,
     "org.apache.kafka.tools.consumer.group": """
         AuthorizerIntegrationTest DeleteConsumerGroupsTest DeleteOffsetsConsumerGroupCommandIntegrationTest
@@ -60,6 +66,12 @@ ADDRESSES_OF_NOBODY = (
     "PlaintextConsumerTest#test*PositionWithErrorConnectionRespectsWakeup",
     "ProducerFailureHandlingTest#testWrongBrokerList",
 )
+# Their results do not depend on the broker. They never run either.
+UNRELIABLE = (
+    "GetOffsetShellTest#testPrintVersion",  # it ends the JVM
+    "PlaintextConsumerTest#test*CloseLeavesGroupOnInterrupt",  # Kafka marks them as flaky (KAFKA-18031)
+    "ProducerFailureHandlingTest#testCannotSendToInternalTopic",  # it creates a topic, and races to see that it does not exist
+)
 
 
 def short_name(test: str) -> str:
@@ -79,7 +91,7 @@ def classes(patterns: Sequence[str]) -> list[str]:
 
 def select(tests: Sequence[str], patterns: Sequence[str]) -> list[str]:
     """Return the tests that match, in the order of the patterns. Raises LookupError if a pattern matches none."""
-    allowed = [test for test in tests if not any(_matches(test, pattern) for pattern in ADDRESSES_OF_NOBODY)]
+    allowed = [test for test in tests if not any(_matches(test, pattern) for pattern in ADDRESSES_OF_NOBODY + UNRELIABLE)]
     selected = []
     for pattern in patterns:
         matching = [test for test in allowed if _matches(test, pattern)]

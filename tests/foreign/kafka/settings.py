@@ -8,7 +8,13 @@ from quorumlog.node.config import NodeConfig, load_config
 
 HOST = "127.0.0.1"
 FIELDS = {field.metadata.get("kafka") or field.name.replace("_", "."): field for field in dataclasses.fields(NodeConfig)}
-FIELDS["broker.rack"] = FIELDS["rack"]
+FIELDS |= {
+    "broker.rack": FIELDS["rack"],
+    "sasl.enabled.mechanisms": FIELDS["sasl.mechanisms"],
+    "ssl.client.auth": FIELDS["tls.client.auth"],
+}
+# What the tests' plug-ins make of the subject of a certificate.
+MAPPING_RULES = {"kafka.api.SslEndToEndAuthorizationTest$TestPrincipalBuilder": "RULE:^.*,CN=super-user$/server/,DEFAULT"}
 KAFKA_DEFAULTS = {
     "default_replication_factor": "1",
     "min_insync_replicas": "1",
@@ -33,16 +39,29 @@ class Listener(NamedTuple):
 
 
 def node_config(
-    properties: Mapping[str, str], listeners: Sequence[Listener], *, cluster_id: str, node_id: int, voter: int
+    properties: Mapping[str, str],
+    security: Mapping[str, str],
+    listeners: Sequence[Listener],
+    *,
+    cluster_id: str,
+    node_id: int,
+    voter: int,
 ) -> NodeConfig:
-    """Return the configuration of a node. Properties for which quorumlog has no setting are ignored."""
-    settings = dict(KAFKA_DEFAULTS)
+    """Return the configuration of a node. `security` has settings of quorumlog.
+
+    Properties for which quorumlog has no setting are ignored.
+    """
+    settings = {**KAFKA_DEFAULTS, **security}
     for key in properties.keys() & FIELDS.keys():
         settings[FIELDS[key].name] = properties[key]
     if properties.get("auto.leader.rebalance.enable") == "false":
         settings["leader_rebalance_interval_s"] = "0"
     if properties.get("authorizer.class.name"):
         settings["authorization"] = "acl"
+    if secret := properties.get("delegation.token.secret.key"):
+        settings["delegation_token_secret"] = secret.ljust(32, "-")  # a node refuses a shorter one
+    if rules := MAPPING_RULES.get(properties.get("principal.builder.class")):
+        settings["tls_principal_mapping_rules"] = rules
     settings |= {
         "cluster_id": cluster_id,
         "node_id": str(node_id),

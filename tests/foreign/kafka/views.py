@@ -21,7 +21,7 @@ def metadata(node: Node, known_index: int) -> dict | None:
 
 
 def replica(node: Node, topic: str, index: int) -> dict | None:
-    """Return the role and the offsets of the node's replica of a partition, or None if it has none."""
+    """Return the role, the offsets and the producers of the node's replica of a partition, or None if it has none."""
     for partition in node.replicas.of_topic(topic, node.cluster.image):
         if partition.tp.partition == index:
             return {
@@ -31,8 +31,18 @@ def replica(node: Node, topic: str, index: int) -> dict | None:
                 "lastStableOffset": partition.last_stable_offset,
                 "highWatermark": partition.high_watermark,
                 "logEndOffset": partition.log_end_offset,
+                "producers": [{"id": producer_id, "epoch": state.epoch} for producer_id, state in partition.known_producers()],
+                "dataDirectory": node.config.data_dir,
             }
     return None
+
+
+def users(node: Node) -> list[dict]:
+    return [{"name": name, "mechanism": mechanism.sasl_name} for name, mechanism in node.cluster.image.access.credentials]
+
+
+def token_count(node: Node) -> int:
+    return len(node.cluster.image.access.tokens)
 
 
 def _brokers(image: Image) -> Iterator[dict]:

@@ -128,4 +128,6 @@ class Worker:
 
 @functools.cache
 def _java_command() -> list[str]:
-    return [cache.java(), *JAVA_OPTIONS, "-cp", f"{cache.java_classes(JAVA)}:{cache.classpath(JAVA)}"]
+    jars = cache.classpath(JAVA)
+    [mockito] = [jar for jar in jars.split(":") if "mockito-core" in jar]
+    return [cache.java(), *JAVA_OPTIONS, f"-javaagent:{mockito}", "-cp", f"{cache.java_classes(JAVA)}:{jars}"]

@@ -12,12 +12,14 @@ import org.apache.kafka.clients.admin.Admin;
 import org.apache.kafka.common.KafkaException;
 import org.apache.kafka.common.internals.Plugin;
 import org.apache.kafka.common.network.ListenerName;
+import org.apache.kafka.common.security.token.delegation.internals.DelegationTokenCache;
 import org.apache.kafka.common.utils.Time;
 import org.apache.kafka.common.utils.Utils;
 import org.apache.kafka.coordinator.group.GroupCoordinator;
 import org.apache.kafka.image.loader.MetadataLoader;
 import org.apache.kafka.metadata.BrokerState;
 import org.apache.kafka.metadata.KRaftMetadataCache;
+import org.apache.kafka.security.CredentialProvider;
 import org.apache.kafka.server.authorizer.Authorizer;
 import quorumlog.Acls;
 import quorumlog.Fake;
@@ -32,7 +34,6 @@ public class BrokerServer implements KafkaBroker {
     private static final Map<String, String> FIXED = Map.of(
         "unstable.api.versions.enable", "false",
         "group.consumer.assignment.interval.ms", "0",
-        "group.share.assignment.interval.ms", "0",
         "group.streams.assignment.interval.ms", "0");
     private static volatile BrokerServer lastStarted;
 
@@ -117,8 +118,9 @@ public class BrokerServer implements KafkaBroker {
     }
 
     public SharedServer sharedServer() {
+        var loader = Fake.of(MetadataLoader.class).with("lastAppliedOffset", call -> node.metadataIndex()).build();
         return Fake.of(SharedServer.class)
-            .with("loader", call -> Fake.of(MetadataLoader.class).with("lastAppliedOffset", inner -> node.metadataIndex()).build())
+            .with("loader", call -> loader)
             .with("brokerConfig", call -> config)
             .with("metaPropsEnsemble", call -> shared.metaPropsEnsemble())
             .build();
@@ -140,8 +142,18 @@ public class BrokerServer implements KafkaBroker {
         return Acls.plugin(config, node);
     }
 
+    public CredentialProvider credentialProvider() {
+        return node.credentials();
+    }
+
+    public DelegationTokenCache tokenCache() {
+        return node.tokens();
+    }
+
     public KafkaApis dataPlaneRequestProcessor() {
         return Fake.of(KafkaApis.class)
+            .with("brokerId", call -> config.nodeId())
+            .with("clusterId", call -> clusterId())
             .with("isConsumerGroupProtocolEnabled", call -> true)
             .with("metadataCache", call -> metadataCache())
             .with("authorizerPlugin", call -> authorizerPlugin())
@@ -164,6 +176,7 @@ public class BrokerServer implements KafkaBroker {
     }
 
     private static Properties internalTopicSettings() {
-        return Utils.mkProperties(Map.of("cleanup.policy", "compact", "compression.type", "producer", "segment.bytes", "104857600"));
+        return Utils.mkProperties(
+            Map.of("cleanup.policy", "compact", "compression.type", "producer", "segment.bytes", "104857600"));
     }
 }

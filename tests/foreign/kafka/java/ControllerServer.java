@@ -16,6 +16,7 @@ import org.apache.kafka.raft.LogOffsetMetadata;
 import org.apache.kafka.raft.RaftLog;
 import org.apache.kafka.server.authorizer.Authorizer;
 import quorumlog.Acls;
+import quorumlog.Credentials;
 import quorumlog.Fake;
 import quorumlog.NodeView;
 import quorumlog.Nodes;
@@ -29,7 +30,7 @@ public class ControllerServer {
 
     public ControllerServer(SharedServer shared, KafkaConfigSchema schema, BootstrapMetadata bootstrap) {
         this.shared = shared;
-        Nodes.call("create", clusterId(), Settings.properties(config()));
+        Nodes.call("create", clusterId(), Settings.properties(config()), Credentials.users(bootstrap));
     }
 
     public void startup() {}

@@ -5,9 +5,11 @@ import kafka.log.LogManager;
 import kafka.network.SocketServer;
 import org.apache.kafka.common.internals.Plugin;
 import org.apache.kafka.common.network.ListenerName;
+import org.apache.kafka.common.security.token.delegation.internals.DelegationTokenCache;
 import org.apache.kafka.coordinator.group.GroupCoordinator;
 import org.apache.kafka.metadata.BrokerState;
 import org.apache.kafka.metadata.MetadataCache;
+import org.apache.kafka.security.CredentialProvider;
 import org.apache.kafka.server.authorizer.Authorizer;
 import scala.Option;
 
@@ -29,4 +31,6 @@ public interface KafkaBroker {
     KafkaApis dataPlaneRequestProcessor();
     GroupCoordinator groupCoordinator();
     Option<Plugin<Authorizer>> authorizerPlugin();
+    CredentialProvider credentialProvider();
+    DelegationTokenCache tokenCache();
 }

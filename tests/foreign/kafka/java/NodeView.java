@@ -1,6 +1,9 @@
 package quorumlog;
 
 import com.fasterxml.jackson.databind.JsonNode;
+import java.io.File;
+import java.util.Collections;
+import java.util.HashMap;
 import java.util.List;
 import kafka.cluster.Partition;
 import kafka.log.LogManager;
@@ -11,13 +14,18 @@ import org.apache.kafka.common.acl.AclBindingFilter;
 import org.apache.kafka.common.metadata.FeatureLevelRecord;
 import org.apache.kafka.common.metadata.MetadataJsonConverters;
 import org.apache.kafka.common.metadata.MetadataRecordType;
+import org.apache.kafka.common.security.scram.ScramCredential;
+import org.apache.kafka.common.security.token.delegation.internals.DelegationTokenCache;
 import org.apache.kafka.image.MetadataDelta;
 import org.apache.kafka.image.MetadataImage;
 import org.apache.kafka.image.MetadataProvenance;
 import org.apache.kafka.metadata.KRaftMetadataCache;
 import org.apache.kafka.metadata.authorizer.StandardAcl;
+import org.apache.kafka.security.CredentialProvider;
 import org.apache.kafka.server.common.KRaftVersion;
 import org.apache.kafka.server.common.MetadataVersion;
+import org.apache.kafka.storage.internals.log.ProducerStateEntry;
+import org.apache.kafka.storage.internals.log.ProducerStateManager;
 import org.apache.kafka.storage.internals.log.UnifiedLog;
 import scala.Option;
 import scala.jdk.javaapi.CollectionConverters;
@@ -55,7 +63,26 @@ public final class NodeView {
     }
 
     public List<AclBinding> acls(AclBindingFilter filter) {
-        return metadata().currentImage().acls().acls().values().stream().map(StandardAcl::toBinding).filter(filter::matches).toList();
+        var acls = metadata().currentImage().acls().acls().values();
+        return acls.stream().map(StandardAcl::toBinding).filter(filter::matches).toList();
+    }
+
+    /** Returns the node's users, without their keys. Tests keep the object while they wait for a user, so this waits instead. */
+    public CredentialProvider credentials() {
+        Nodes.call("catch_up", nodeId);
+        var provider = new CredentialProvider(List.of("SCRAM-SHA-256", "SCRAM-SHA-512"), tokens());
+        for (JsonNode user : Nodes.call("view", nodeId, "users")) {
+            var users = provider.credentialCache.cache(user.get("mechanism").asText(), ScramCredential.class);
+            users.put(user.get("name").asText(), new ScramCredential(null, null, null, 0));
+        }
+        return provider;
+    }
+
+    /** Returns the node's delegation tokens, which tests only count. */
+    public DelegationTokenCache tokens() {
+        return Fake.of(DelegationTokenCache.class)
+            .with("tokens", call -> Collections.nCopies(Nodes.call("view", nodeId, "token_count").asInt(), null))
+            .build();
     }
 
     public ReplicaManager replicaManager() {
@@ -84,16 +111,31 @@ public final class NodeView {
             .with("log", call -> Option.apply(log))
             .with("localLogOrException", call -> log)
             .with("leaderLogIfLocal", call -> Option.when(replica(name).path("isLeader").asBoolean(), () -> log))
-            .with("leaderReplicaIdOpt", call -> Option.apply(metadata().getLeaderAndIsr(name.topic(), name.partition()).get().leader()))
+            .with("leaderReplicaIdOpt", call ->
+                Option.apply(metadata().getLeaderAndIsr(name.topic(), name.partition()).get().leader()))
             .build());
     }
 
     private Option<UnifiedLog> log(TopicPartition name) {
-        Fake<UnifiedLog> log = Fake.of(UnifiedLog.class);
+        Fake<UnifiedLog> log = Fake.of(UnifiedLog.class)
+            .with("dir", call -> new File(replica(name).get("dataDirectory").asText(), name.toString()))
+            .with("producerStateManager", call -> producers(name));
         for (String offset : List.of("logStartOffset", "lastStableOffset", "highWatermark", "logEndOffset")) {
             log.with(offset, call -> replica(name).get(offset).asLong());
         }
         return Option.when(!replica(name).isNull(), log::build);
+    }
+
+    private ProducerStateManager producers(TopicPartition name) {
+        var producers = new HashMap<Long, ProducerStateEntry>();
+        for (JsonNode producer : replica(name).get("producers")) {
+            var entry = Fake.of(ProducerStateEntry.class)
+                .with("producerId", call -> producer.get("id").asLong())
+                .with("producerEpoch", call -> producer.get("epoch").shortValue())
+                .build();
+            producers.put(entry.producerId(), entry);
+        }
+        return Fake.of(ProducerStateManager.class).with("activeProducers", call -> producers).build();
     }
 
     private JsonNode replica(TopicPartition name) {

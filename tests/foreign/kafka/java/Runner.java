@@ -6,19 +6,12 @@ import java.io.InputStreamReader;
 import java.io.PrintStream;
 import java.io.PrintWriter;
 import java.io.StringWriter;
-import java.lang.invoke.MethodHandles;
 import java.time.Duration;
 import java.util.Arrays;
 import java.util.List;
 import java.util.Map;
 import java.util.TreeSet;
 import kafka.server.QuorumTestHarness;
-import net.bytebuddy.ByteBuddy;
-import net.bytebuddy.dynamic.ClassFileLocator;
-import net.bytebuddy.implementation.StubMethod;
-import net.bytebuddy.matcher.ElementMatchers;
-import net.bytebuddy.pool.TypePool;
-import org.apache.kafka.clients.consumer.ShareConsumer;
 import org.junit.platform.engine.TestExecutionResult;
 import org.junit.platform.engine.discovery.DiscoverySelectors;
 import org.junit.platform.engine.support.descriptor.MethodSource;
@@ -32,6 +25,7 @@ import org.junit.platform.launcher.core.LauncherFactory;
 
 /** Lists and runs tests for workers.py. Each line of the input is a request in JSON, and gets one line of output. */
 public final class Runner {
+    static final String JAAS_FILE = "java.security.auth.login.config";
     private static final Launcher LAUNCHER =
         LauncherFactory.create(LauncherConfig.builder().enablePostDiscoveryFilterAutoRegistration(false).build());
     private static double reportedCpuSeconds;
@@ -39,7 +33,7 @@ public final class Runner {
     public static void main(String[] arguments) throws Exception {
         PrintStream answers = System.out;
         System.setOut(System.err);
-        removeCheckOfShareStateTopic();
+        Patches.apply();
         var requests = new BufferedReader(new InputStreamReader(System.in));
         for (String line = requests.readLine(); line != null; line = requests.readLine()) {
             JsonNode request = Nodes.JSON.readTree(line);
@@ -69,6 +63,7 @@ public final class Runner {
         }
         var report = new Report();
         LAUNCHER.execute(request.build(), report);
+        System.clearProperty(JAAS_FILE);
         Thread.interrupted(); // some tests leave the flag set
         JsonNode nodes = Nodes.call("finish_test");
         return Map.of(
@@ -119,18 +114,6 @@ public final class Runner {
         return reportedCpuSeconds - before;
     }
 
-    /** Empties the method with which most tests of share consumers end. It reads __share_group_state, which only Kafka has. */
-    private static void removeCheckOfShareStateTopic() throws IllegalAccessException {
-        var type = TypePool.Default.ofSystemLoader().describe("org.apache.kafka.clients.consumer.ShareConsumerTest").resolve();
-        var itsPackage = MethodHandles.privateLookupIn(ShareConsumer.class, MethodHandles.lookup());
-        itsPackage.defineClass(new ByteBuddy()
-            .redefine(type, ClassFileLocator.ForClassLoader.ofSystemLoader())
-            .method(ElementMatchers.named("verifyShareGroupStateTopicRecordsProduced"))
-            .intercept(StubMethod.INSTANCE)
-            .make()
-            .getBytes());
-    }
-
     /** The results of all invocations of one method. */
     private static final class Report implements TestExecutionListener {
         private final StringWriter traces = new StringWriter();
@@ -153,6 +136,10 @@ public final class Runner {
 
         String failure() {
             String text = traces.toString().replaceAll("(?m)^\\s+at (org\\.junit|java\\.base|scala|quorumlog\\.Runner).*\n", "");
+            String wording = Patches.takeWordingDifferences();
+            if (text.isEmpty() && !wording.isEmpty()) {
+                return "only the wording differs: " + wording;
+            }
             return text.isEmpty() && skipped.isEmpty() && !hasPassed ? "the test did not run" : text;
         }
     }

@@ -22,14 +22,19 @@ public final class Settings {
     public static Map<String, Object> ofBroker(KafkaConfig config) {
         var protocols = new LinkedHashMap<String, String>();
         var principals = new HashMap<String, String>();
+        boolean hasPlugin = config.originals().containsKey("principal.builder.class");
         for (Endpoint listener : CollectionConverters.asJava(config.dataPlaneListeners())) {
             protocols.put(listener.listener(), listener.securityProtocol().name);
-            if (listener.securityProtocol() == SecurityProtocol.PLAINTEXT && config.originals().containsKey("principal.builder.class")) {
+            if (listener.securityProtocol() == SecurityProtocol.PLAINTEXT && hasPlugin) {
                 var builder = config.getConfiguredInstance("principal.builder.class", KafkaPrincipalBuilder.class);
                 var client = new PlaintextAuthenticationContext(InetAddress.getLoopbackAddress(), listener.listener());
                 principals.put(listener.listener(), builder.build(client).toString());
             }
         }
-        return Map.of("properties", properties(config), "protocols", protocols, "principals", principals);
+        return Map.of(
+            "properties", properties(config),
+            "protocols", protocols,
+            "principals", principals,
+            "tls_files", Credentials.tlsFiles(config));
     }
 }
