@@ -23,7 +23,7 @@ PRODUCERS = (
 )
 ALWAYS = (
     "Only groups that subscribe wait. Consumers that assign partitions themselves, such as Flink and Spark, and Kafka Streams "
-    "do not.",
+    "with the classic protocol do not.",
     "While a group waits, the assignor range gives all old partitions to a few members. Prefer roundrobin or a sticky one.",
     "The number of partitions cannot be reduced again.",
 )

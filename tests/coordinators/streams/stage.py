@@ -118,7 +118,7 @@ class Stage:
         return [partition["committed_offset"] for topic in body["topics"] for partition in topic["partitions"]]
 
 
-class Thread:
+class StreamThread:
     """A member that, like Java's, reports its tasks only after a change or a failure. Its process is its name's first letter."""
 
     def __init__(self, stage, name, **profile):

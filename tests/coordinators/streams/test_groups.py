@@ -9,12 +9,12 @@ from quorumlog.coordinators.groups.streams.tasks import NO_TASKS
 from quorumlog.metadata.persistent import PersistentMap
 from quorumlog.wire.codes import ApiKey, ErrorCode
 
-from .stage import Stage, Thread, part, request, settle
+from .stage import Stage, StreamThread, part, request, settle
 
 
 def test_the_first_assignment_waits_for_more_members():
     stage = Stage(initial_rebalance_delay_ms=3_000)
-    a, b = settle(Thread(stage, "a"), Thread(stage, "b"))
+    a, b = settle(StreamThread(stage, "a"), StreamThread(stage, "b"))
     assert (a.epoch, a.tasks, a.statuses, stage.group.state_name) == (1, NO_TASKS, ["ASSIGNMENT_DELAYED"], "Assigning")
     stage.wait(3)
     settle(a, b)
@@ -23,7 +23,7 @@ def test_the_first_assignment_waits_for_more_members():
 
 def test_a_crowd_that_joins_a_large_group_shares_one_assignment():
     stage = Stage({"in": 1_000, "log": 1_000})
-    threads = settle(*(Thread(stage, name) for name in "abcd"))
+    threads = settle(*(StreamThread(stage, name) for name in "abcd"))
     assert stage.group.target_epoch == 2
     stage.wait(1)
     assert [len(thread.tasks.active) for thread in settle(*threads)] == [250] * 4
@@ -31,7 +31,7 @@ def test_a_crowd_that_joins_a_large_group_shares_one_assignment():
 
 def test_a_standby_task_becomes_active_in_one_step():
     stage = Stage(num_standby_replicas=1)
-    a, b = settle(Thread(stage, "a"), Thread(stage, "b"))
+    a, b = settle(StreamThread(stage, "a"), StreamThread(stage, "b"))
     assert (a.roles, b.roles) == (([0], [1]), ([1], [0]))
     stage.wait(40)
     b.beat()
@@ -42,8 +42,8 @@ def test_a_standby_task_becomes_active_in_one_step():
 
 def test_a_member_that_does_not_revoke_is_removed_also_by_the_next_coordinator():
     stage = Stage()
-    (a,) = settle(Thread(stage, "a"))
-    (b,) = settle(Thread(stage, "b"))
+    (a,) = settle(StreamThread(stage, "a"))
+    (b,) = settle(StreamThread(stage, "b"))
     a.beat(is_lost=True)
     stage.fail_over()
     assert settle(b)[0].tasks == NO_TASKS
@@ -60,7 +60,7 @@ def test_no_history_gives_a_task_two_owners(seed):
     threads = {}
     for _ in range(250):
         name = rng.choice("abc") + rng.choice("12")
-        thread = threads.setdefault(name, Thread(stage, name))
+        thread = threads.setdefault(name, StreamThread(stage, name))
         chance = rng.random()
         if chance < 0.08 and thread.epoch:
             assert threads.pop(name).beat(member_epoch=-1) is None
@@ -81,9 +81,9 @@ def test_no_history_gives_a_task_two_owners(seed):
 
 def test_a_commit_counts_only_for_tasks_that_the_member_has_kept():
     stage = Stage()
-    (a,) = settle(Thread(stage, "a"))
+    (a,) = settle(StreamThread(stage, "a"))
     first_epoch = a.epoch
-    _, b = settle(a, Thread(stage, "b"))
+    _, b = settle(a, StreamThread(stage, "b"))
     assert stage.commit("a", a.epoch, 1) == stage.commit("a", a.epoch + 1, 0) == "stale_member_epoch"
     b.beat(member_epoch=-1)
     settle(a)
@@ -98,10 +98,10 @@ def test_a_commit_counts_only_for_tasks_that_the_member_has_kept():
 
 def test_a_static_member_returns_to_its_tasks_without_a_rebalance():
     stage = Stage(max_size=2)
-    a, b = settle(Thread(stage, "a", instance_id="pod"), Thread(stage, "b"))
-    successor = Thread(stage, "a2", instance_id="pod")
+    a, b = settle(StreamThread(stage, "a", instance_id="pod"), StreamThread(stage, "b"))
+    successor = StreamThread(stage, "a2", instance_id="pod")
     epoch = a.epoch
-    assert (successor.beat(), Thread(stage, "c").beat()) == ("unreleased_instance_id", "group_max_size_reached")
+    assert (successor.beat(), StreamThread(stage, "c").beat()) == ("unreleased_instance_id", "group_max_size_reached")
     a.beat(member_epoch=-2)
     stage.fail_over()
     settle(b, successor)
@@ -110,17 +110,17 @@ def test_a_static_member_returns_to_its_tasks_without_a_rebalance():
 
 def test_a_shutdown_survives_a_failover_and_ends_with_the_last_member():
     stage = Stage()
-    a, b = settle(Thread(stage, "a"), Thread(stage, "b"))
+    a, b = settle(StreamThread(stage, "a"), StreamThread(stage, "b"))
     a.beat(member_epoch=-1, shutdown_application=True)
     stage.fail_over()
     assert settle(b)[0].statuses == ["SHUTDOWN_APPLICATION"]
     stage.wait(45)
-    assert settle(Thread(stage, "c"))[0].statuses == []
+    assert settle(StreamThread(stage, "c"))[0].statuses == []
 
 
 def test_endpoints_cover_all_threads_and_are_sent_after_each_change():
     stage = Stage({"in": 3, "few": 1}, part("0", "in few"))
-    a, _, b = settle(*(Thread(stage, name, user_endpoint={"host": name[0], "port": 80}) for name in ("a1", "a2", "b")))
+    a, _, b = settle(*(StreamThread(stage, name, user_endpoint={"host": name[0], "port": 80}) for name in ("a1", "a2", "b")))
     assert {
         entry.user_endpoint.host: {topic.topic: topic.partitions for topic in entry.active_partitions}
         for entry in a.response.partitions_by_user_endpoint
@@ -135,7 +135,7 @@ def test_endpoints_cover_all_threads_and_are_sent_after_each_change():
 
 
 def test_only_version_1_reports_missing_tags():
-    (a,) = settle(Thread(Stage(rack_aware_assignment_tags=("zone",)), "a"))
+    (a,) = settle(StreamThread(Stage(rack_aware_assignment_tags=("zone",)), "a"))
     assert a.statuses == ["MISSING_CLIENT_TAGS"]
     for fields in ({"version": 0}, {"client_tags": [{"key": "zone", "value": "1"}]}):
         a.beat(**fields)
@@ -144,12 +144,12 @@ def test_only_version_1_reports_missing_tags():
 
 def test_the_topology_changes_only_in_an_empty_group():
     stage = Stage()
-    (a,) = settle(Thread(stage, "a"))
+    (a,) = settle(StreamThread(stage, "a"))
     newer = {"epoch": 1, "subtopologies": [part("0", "in", logs="other")]}
-    assert Thread(stage, "b").beat(topology=newer) == "invalid_request"
+    assert StreamThread(stage, "b").beat(topology=newer) == "invalid_request"
     a.beat(member_epoch=-1)
-    assert (Thread(stage, "b").beat(topology=newer), stage.to_create) == (None, {"other": 2})
-    (stale,) = settle(Thread(stage, "c"))
+    assert (StreamThread(stage, "b").beat(topology=newer), stage.to_create) == (None, {"other": 2})
+    (stale,) = settle(StreamThread(stage, "c"))
     assert (stale.statuses, stage.to_create) == (["STALE_TOPOLOGY"], {})
 
 
@@ -173,12 +173,12 @@ def test_the_topology_changes_only_in_an_empty_group():
 def test_an_invalid_request_logs_nothing(fields):
     stage = Stage()
     stage.shard.limit_records(500)
-    assert (Thread(stage, "a").beat(**fields), stage.group) == ("invalid_request", None)
+    assert (StreamThread(stage, "a").beat(**fields), stage.group) == ("invalid_request", None)
 
 
 def test_the_task_of_a_new_partition_waits_for_its_parent():
     stage = Stage({"in": 1}, part("0", "in"))
-    (a,) = settle(Thread(stage, "a"))
+    (a,) = settle(StreamThread(stage, "a"))
     stage.commit("a", a.epoch, 0, 3)
     stage.change({"in": 2}, topic_configs=PersistentMap({"in": PersistentMap({"quorumlog.growth": "1>2:5"})}))
     assert (settle(a)[0].roles, stage.offsets()) == (([0], []), [3, 0])
@@ -193,19 +193,19 @@ def test_an_empty_group_changes_its_protocol_and_keeps_its_offsets():
 
     stage = Stage()
     stage.commit("", -1, 0, 7)
-    (a,) = settle(Thread(stage, "a"))
+    (a,) = settle(StreamThread(stage, "a"))
     stage.fail_over()
     assert join_classic()["error_code"] is ErrorCode.inconsistent_group_protocol
     a.beat(member_epoch=-1)
     join_classic()
-    assert Thread(stage, "b").beat() == "group_id_not_found"
+    assert StreamThread(stage, "b").beat() == "group_id_not_found"
     stage.fail_over()
     assert (stage.group.type_name, stage.offsets()) == ("classic", [7])
 
 
 def test_a_downgrade_leaves_only_the_offsets():
     stage = Stage()
-    (a,) = settle(Thread(stage, "a"))
+    (a,) = settle(StreamThread(stage, "a"))
     stage.commit("a", a.epoch, 0, 7)
     stage.change(level=4)
     stage.wait(60)
@@ -217,7 +217,7 @@ def test_a_downgrade_leaves_only_the_offsets():
 def test_a_group_expires_only_without_members_and_leaves_no_record():
     week_s = 7 * 86_400
     stage = Stage(session_timeout_ms=2_000 * week_s)
-    (a,) = settle(Thread(stage, "a"))
+    (a,) = settle(StreamThread(stage, "a"))
     stage.commit("a", a.epoch, 0, 7)
     stage.wait(week_s + 1)
     assert stage.offsets() == [7]
