@@ -477,6 +477,9 @@ class CommittedOffsets:
     def _expire(self, group: AnyGroup, wall_ms: int) -> int:
         """Delete a group's expired offsets, and the group itself if nothing is left of it. Return the number of offsets."""
         committed = self._committed.get(group.group_id, {})
+        if isinstance(group, StreamsGroup):
+            for start in group.start_of_retention(wall_ms):
+                self._context.buffer.log(start)
         retention_start = _retention_start(group)
         retention_ms = self._context.config_of(group.group_id).offsets_retention_minutes * 60_000
         expired = [
@@ -619,6 +622,8 @@ def _retention_start(group: AnyGroup) -> Callable[[CommittedOffset], int] | None
 
     Return None while the group's offsets must not expire.
     """
+    if isinstance(group, StreamsGroup):  # Streams commits no quiet partition, and a short stop must not lose its offset
+        return lambda offset: max(offset.commit_timestamp_ms, group.metadata.empty_since_ms)
     # A consumer group does not log when it became empty: its offsets expire by the time of their commits, as in Kafka.
     if not isinstance(group, ClassicGroup) or not group.has_protocol:
         return lambda offset: offset.commit_timestamp_ms

@@ -114,7 +114,7 @@ def _alter(draft: Draft, resource: ResourceChanges, times_named: int) -> None:
         enforce_tenant_policy(draft, before, resource.name)
     draft.check_features(before, _topics_concerned(draft.image, resource, keys))
     _on_changed(draft, before, resource)
-    _check_share_groups(draft, before, resource)
+    _check_group_features(draft, before, resource)
     _follow_up(draft, before, set(keys), resource.name if resource.kind is ResourceKind.TOPIC else None)
 
 
@@ -208,7 +208,7 @@ def _clear_stops(draft: Draft, before: Image, mirror: str) -> None:
                 draft.add(MirroredRecord(before.topics[topic].topic_id, replace(mirrored, stops=(), caught_up_ms=())))
 
 
-def _check_share_groups(draft: Draft, before: Image, resource: ResourceChanges) -> None:
+def _check_group_features(draft: Draft, before: Image, resource: ResourceChanges) -> None:
     """Check that the cluster's level allows a group's settings, and that dead-letter topics stay usable."""
     image = draft.image
     is_group = resource.kind is ResourceKind.GROUP

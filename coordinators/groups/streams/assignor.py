@@ -24,6 +24,7 @@ from .tasks import Task, Tasks
 NAME = "sticky"
 
 Zone = tuple[str | None, ...]
+Rank = tuple[int, bool, float, str]  # see `_Standbys._rank`
 Places = Mapping[Task, Sequence[str]]  # the processes, or the members, at which each task is
 
 
@@ -143,45 +144,87 @@ class _Standbys:
         self._weights = weights
         self._zones = zones
         self._count = count
+        self._zone_weights = Counter[Zone]()
+        for process_id, zone in zones.items():
+            self._zone_weights[zone] += weights[process_id]
 
     def keep(self, *preferences: Places) -> None:
         """Leave copies in the processes that have their state, unless these have their share or another zone is better."""
-        fair_load = len(self._holders) * self._count / self._total_weight
-        all_zones = set(self._zones.values())
+        fair_loads = self._fair_loads()
         for places in preferences:
             for task, holders in self._holders.items():
                 for process_id in places.get(task, ()):
                     if len(holders) > self._count or process_id in holders:
                         continue
-                    if self._load(process_id) >= fair_load or self._has_share(process_id, of=holders[0]):
+                    if self._load(process_id) >= fair_loads[self._zones[process_id]] or self._has_share(
+                        process_id, of=holders[0]
+                    ):
                         continue
                     overlap = self._overlap(self._zones[process_id], holders)
-                    if not overlap or all(overlap <= self._overlap(zone, holders) for zone in all_zones):
+                    if not overlap or all(overlap <= self._overlap(zone, holders) for zone in self._zone_weights):
                         self._add(process_id, task)
 
     def fill(self) -> None:
-        """Place each missing copy in the least loaded process of the zones that differ most from those of the other copies."""
-        queues = defaultdict[Zone, list[tuple[float, str]]](list)
-        for process_id, zone in self._zones.items():
-            heappush(queues[zone], (self._load(process_id), process_id))
-        for task, holders in self._holders.items():
-            dequeued = []
-            while len(holders) <= self._count:
-                *_, zone = min((self._overlap(zone, holders), queue[0], zone) for zone, queue in queues.items() if queue)
-                _, process_id = heappop(queues[zone])
-                dequeued.append(process_id)
-                # A process with its share is passed over only while enough others remain in its zone.
-                others = len(queues[zone]) - sum(self._zones[holder] == zone and holder not in dequeued for holder in holders)
-                is_passed_over = others > self._count - len(holders) and self._has_share(process_id, of=holders[0])
-                if process_id not in holders and not is_passed_over:
-                    self._add(process_id, task)
-            for process_id in dequeued:
-                heappush(queues[self._zones[process_id]], (self._load(process_id), process_id))
+        """Place each missing copy in the process with the best rank."""
+        for owner, tasks in self._active.items():
+            lacking = [task for task in sorted(tasks) if len(self._holders[task]) <= self._count]
+            if not lacking:
+                continue
+            by_zone = defaultdict[Zone, list[Rank]](list)
+            for process_id, zone in self._zones.items():
+                if process_id != owner:
+                    heappush(by_zone[zone], self._rank(process_id, [owner]))
+            leading = sorted(map(heappop, by_zone.values()))
+            for task in lacking:
+                while len(self._holders[task]) <= self._count:
+                    self._place(task, leading, by_zone)
+
+    def _place(self, task: Task, leading: list[Rank], by_zone: Mapping[Zone, list[Rank]]) -> None:
+        """Place one copy of a task, and update the heaps.
+
+        `leading` has the best process of each zone, and `by_zone` the others. They are ranked as if only the owner held the
+        task. Its other copies can only worsen a rank, so the search ends as soon as the next process cannot win.
+        """
+        holders = self._holders[task]
+        examined = []
+        best: Rank | None = None
+        while best is None or (leading and leading[0] < best):
+            process_id = heappop(leading)[-1]
+            examined.append(process_id)
+            if process_id not in holders:
+                rank = self._rank(process_id, holders)
+                best = rank if best is None else min(best, rank)
+            elif others := by_zone[self._zones[process_id]]:
+                heappush(leading, heappop(others))
+        self._add(best[-1], task)
+        for process_id in examined:
+            heappush(by_zone[self._zones[process_id]], self._rank(process_id, holders[:1]))
+        for zone in dict.fromkeys(self._zones[process_id] for process_id in examined):
+            heappush(leading, heappop(by_zone[zone]))
+
+    def _rank(self, process_id: str, holders: list[str]) -> Rank:
+        """Rate a process for a task's next copy: by its zone, then by its share, and then by its load. Lower is better."""
+        overlap = self._overlap(self._zones[process_id], holders)
+        return overlap, self._has_share(process_id, of=holders[0]), self._load(process_id), process_id
+
+    def _fair_loads(self) -> dict[Zone, float]:
+        """Return the copies that a member of each zone must hold. In a small zone, these are more than the average."""
+        average = len(self._holders) * self._count / self._total_weight
+        sent = dict.fromkeys(self._zone_weights, 0.0)  # by a zone, to each member of the other zones
+        for owner, tasks in self._active.items():
+            sent[self._zones[owner]] += len(tasks) * self._count / self._weight_of_candidates(owner)
+        total = sum(sent.values())
+        return {zone: max(average, total - sent_by_zone) for zone, sent_by_zone in sent.items()}
 
     def _has_share(self, process_id: str, *, of: str) -> bool:
         """Return whether a process has its share of the copies of another one's tasks. It could take over no more than that."""
-        share = len(self._active[of]) * self._count * self._weights[process_id] / (self._total_weight - self._weights[of])
+        share = len(self._active[of]) * self._count * self._weights[process_id] / self._weight_of_candidates(of)
         return self._backups[of, process_id] >= share
+
+    def _weight_of_candidates(self, owner: str) -> int:
+        """Count the members that share the copies of a process's tasks: those of other zones, or else of other processes."""
+        in_other_zones = self._total_weight - self._zone_weights[self._zones[owner]]
+        return in_other_zones or max(1, self._total_weight - self._weights[owner])
 
     def _add(self, process_id: str, task: Task) -> None:
         self._backups[self._holders[task][0], process_id] += 1

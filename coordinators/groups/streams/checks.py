@@ -13,6 +13,8 @@ from .topology import Topology
 
 MEMBER_ID_CHARACTERS_MAX = 255
 
+HOST_CHARACTERS_MAX = 255
+
 
 def check_request(message: requests.StreamsGroupHeartbeat) -> None:
     """Raise INVALID_REQUEST if the fields of a heartbeat do not fit its epoch."""
@@ -22,6 +24,8 @@ def check_request(message: requests.StreamsGroupHeartbeat) -> None:
             _refuse(f"the {kind} id is empty")
     if len(message.member_id) > MEMBER_ID_CHARACTERS_MAX:
         _refuse(f"the member id has more than {MEMBER_ID_CHARACTERS_MAX} characters")
+    if message.user_endpoint is not None and len(message.user_endpoint.host) > HOST_CHARACTERS_MAX:
+        _refuse(f"the host of application.server has more than {HOST_CHARACTERS_MAX} characters")
     roles = (message.active_tasks, message.standby_tasks, message.warmup_tasks)
     if len({tasks is None for tasks in roles}) > 1:
         _refuse("a heartbeat must list its active, standby and warm-up tasks together, or none of them")
@@ -61,7 +65,9 @@ def predecessor_of(group: StreamsGroup, message: requests.StreamsGroupHeartbeat)
     static = None if message.instance_id is None else group.static_member(message.instance_id)
     if static is None or static.member_id == message.member_id:
         return group.members.get(message.member_id)
-    if static.current.epoch != LEAVE_STATIC_EPOCH or message.member_id in group.members:
+    sender = group.members.get(message.member_id)  # with this instance id, if a failover has interrupted its first attempt
+    is_another_instance = sender is not None and sender.profile.instance_id != message.instance_id
+    if static.current.epoch != LEAVE_STATIC_EPOCH or is_another_instance:
         reason = f"member {static.member_id} has the instance id {message.instance_id} until it leaves or its session expires"
         raise ClusterError(ErrorCode.unreleased_instance_id, reason)
     return static

@@ -4,6 +4,8 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 from typing import assert_never
 
+from msgspec.structs import replace
+
 from quorumlog.wire.errors import ClusterError, ErrorCode
 
 from ...results import Body
@@ -139,6 +141,12 @@ class StreamsGroup:
             StreamsTopology(self.group_id, None),
             StreamsGroupMetadata(self.group_id, None),
         ]
+
+    def start_of_retention(self, wall_ms: int) -> list[StreamsRecord]:
+        """Return the record that begins the retention period of the offsets, if the group has become empty."""
+        if self.members or self.metadata.empty_since_ms:
+            return []
+        return [StreamsGroupMetadata(self.group_id, replace(self.metadata, empty_since_ms=wall_ms))]
 
     # --- for decisions
 

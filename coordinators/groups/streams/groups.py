@@ -15,6 +15,7 @@ from quorumlog.wire.errors import ClusterError, ErrorCode
 
 from ...results import Body, GroupRequest
 from ...timers import Key
+from ..classic.consumer_protocol import PROTOCOL_TYPE
 from ..classic.group import ClassicGroup
 from ..consumer.checks import JOIN_EPOCH, LEAVE_EPOCH, LEAVE_STATIC_EPOCH
 from ..context import Context
@@ -83,7 +84,7 @@ class StreamsGroups:
                 self._forget(group, member)
             for record in group.tombstones():
                 self._log(record)
-            self._log(GroupMetadata(group.group_id, GroupState("", 0, None, None, self._context.image.time_ms, ())))
+            self._log(GroupMetadata(group.group_id, GroupState(PROTOCOL_TYPE, 0, None, None, self._context.image.time_ms, ())))
 
     # --- StreamsGroupHeartbeat
 
@@ -154,7 +155,12 @@ class StreamsGroups:
 
     def _stay(self, request: Heartbeat, owned: Tasks | None) -> StreamsGroup:
         """Check the epoch of a member, log what has changed about it, and return its group."""
-        group = self._group(request.message.group_id)
+        group_id = request.message.group_id
+        existing = self._context.groups.get(group_id)
+        if existing is None or (isinstance(existing, ClassicGroup) and not existing.members):
+            # As after a restore or a failover to a mirror. This error makes the client join again; Kafka's would end it.
+            raise ClusterError(ErrorCode.unknown_member_id, f"group {group_id} has no members")
+        group = self._group(group_id)
         member = sender_of(group, request.message)
         check_epoch(member, request.message.member_epoch, owned)
         profile = self._checked_profile(member.profile, request)

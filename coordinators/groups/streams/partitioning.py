@@ -2,6 +2,7 @@
 
 1. A repartition topic gets as many partitions as the largest input of its writer, unless the application has chosen a number.
 2. One that exists keeps its count. So a source topic can grow if its subtopology has no state, whatever follows it.
+   One that was deleted gets the count of the state that it has fed.
 3. Joined topics need equal counts. Repartition topics whose count is still open adapt to the others.
 4. A subtopology has a task for each partition of its largest input, and its changelogs have a partition for each task.
 """
@@ -38,7 +39,7 @@ def partitioning_of(topology: Topology, image: Image) -> Partitioning:
     if absent := sorted(sources - existing.keys()):
         return Partitioning(Status(StatusCode.MISSING_SOURCE_TOPICS, f"create the source topics {join_limited(absent)}"))
 
-    settled = existing | _chosen_counts(topology)
+    settled = _counts_of_state(topology, existing) | existing | _chosen_counts(topology)
     counts = _inherited_counts(topology, {name: existing[name] for name in sources}) | settled
     for joined in [names for part in parts for names in part.joined_inputs() if names]:
         required = {name: settled[name] for name in joined if name in settled}
@@ -82,6 +83,17 @@ def topics_hash(topology: Topology, image: Image) -> int:
     for topic in filter(None, map(image.topics.get, topology.topics())):
         digest.update(topic.topic_id.bytes + len(topic.partitions).to_bytes(4, "big"))
     return int.from_bytes(digest.digest(), "big", signed=True)
+
+
+def _counts_of_state(topology: Topology, existing: Mapping[str, int]) -> dict[str, int]:
+    """Return the partition counts of repartition topics that follow from the existing changelogs of their readers."""
+    counts: dict[str, int] = {}
+    for part in topology.subtopologies:
+        has_equal_inputs = len(part.inputs) == 1 or set(part.inputs) in map(set, part.joined_inputs())
+        changelogs = [topic.name for topic in part.changelogs if topic.name in existing]
+        if has_equal_inputs and changelogs:
+            counts |= {topic.name: existing[changelogs[0]] for topic in part.repartition_sources}
+    return counts
 
 
 def _chosen_counts(topology: Topology) -> dict[str, int]:

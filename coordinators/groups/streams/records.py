@@ -49,6 +49,7 @@ class GroupEpoch(Value, frozen=True):
     validated_topology_epoch: int = NOT_VALIDATED  # the topology's epoch if all its topics were usable
     settings: Pairs = ()  # those that affect the assignment
     shutdown_by: str = ""  # the member that has requested all others to stop; cleared when the group is empty
+    empty_since_ms: int = 0  # when the retention of offsets first found the group empty; cleared when a member joins
 
 
 class MemberProfile(Value, frozen=True):
@@ -199,7 +200,7 @@ _ROLES = [array(struct(TEXT, array(INT32), tags={0: (array(INT32), ())}))] * 3
 _TOPICS = array(converted(struct(TEXT, INT32, INT16, _PAIRS), InternalTopic))
 _COPARTITION_GROUPS = array(converted(struct(array(INT16), array(INT16), array(INT16)), CopartitionGroup))
 _SUBTOPOLOGIES = array(converted(struct(TEXT, _TEXTS, _TEXTS, _TOPICS, _TEXTS, _TOPICS, _COPARTITION_GROUPS), Subtopology))
-_GROUP_EPOCH = struct(INT32, INT64, tags={0: (INT32, NOT_VALIDATED), 1: (_PAIRS, ()), 16_000: (TEXT, "")})
+_GROUP_EPOCH = struct(INT32, INT64, tags={0: (INT32, NOT_VALIDATED), 1: (_PAIRS, ()), 16_000: (TEXT, ""), 16_001: (INT64, 0)})
 _PROFILE = struct(NULLABLE_TEXT, NULLABLE_TEXT, TEXT, TEXT, INT32, INT32, TEXT, nullable(struct(TEXT, UINT16)), _PAIRS)
 
 _FORMATS: dict[Any, tuple[int, Layout]] = {  # by class: the type in the key, and the layout of the value

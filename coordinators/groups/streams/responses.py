@@ -52,7 +52,8 @@ def heartbeat_response(
         if missing_topics := group.derived.partitioning.missing_topics:
             body[TOPICS_TO_CREATE] = missing_topics
     if requester := group.metadata.shutdown_by:
-        statuses.append(Status(StatusCode.SHUTDOWN_APPLICATION, f"member {requester} has requested that all instances stop"))
+        detail = f"member {requester} has requested that all instances stop; start none until the group is empty"
+        statuses.append(Status(StatusCode.SHUTDOWN_APPLICATION, detail))
     return body | {"status": [status._asdict() for status in statuses]}
 
 

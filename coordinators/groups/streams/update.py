@@ -40,6 +40,7 @@ def advance_epoch(context: Context, group: StreamsGroup, *, forced: bool) -> Non
         topics_hash=derived.topics_hash,
         validated_topology_epoch=NOT_VALIDATED if derived.partitioning.problem else group.topology.epoch,
         settings=tuple(settings),
+        empty_since_ms=0,
     )
     if forced or metadata != group.metadata:
         context.buffer.log(StreamsGroupMetadata(group.group_id, replace(metadata, epoch=metadata.epoch + 1)))

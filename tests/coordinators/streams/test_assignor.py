@@ -64,3 +64,11 @@ def test_copies_move_to_another_zone():
     zones = {"a": "east", "b": "east", "c": "west", "d": "west"}
     targets = assigned("abcd", assigned("ab", {}, 8), 8, zones=zones)
     assert len({(zones[name], task) for name, target in targets.items() for task in target.in_any_role}) == 16
+
+
+def test_copies_are_balanced_within_each_zone_and_stay():
+    for layout, standby_count in (("xxxyyy", 1), ("xxxxyy", 1), ("xxyyzz", 2)):
+        zones = dict(zip("abcdef", layout, strict=True))
+        targets = assigned(zones, {}, 180, standby_count=standby_count, zones=zones)
+        assert len({(zones[name], len(target.standby)) for name, target in targets.items()}) == len(set(layout))
+        assert assigned(zones, targets, 180, standby_count=standby_count, zones=zones) == targets

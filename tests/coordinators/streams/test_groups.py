@@ -223,4 +223,18 @@ def test_a_group_expires_only_without_members_and_leaves_no_record():
     assert stage.offsets() == [7]
     stage.wait(week_s)
     stage.wait(600)
+    stage.fail_over()
+    stage.wait(week_s - 1_200)
+    assert (stage.group.is_empty, stage.offsets()) == (True, [7])  # the period runs from when it became empty
+    settle(StreamThread(stage, "b"))[0].beat(member_epoch=-1)
+    stage.wait(week_s)
+    assert stage.offsets() == [7]
+    stage.wait(week_s)
     assert (stage.group, stage.compacted()) == (None, [])
+
+
+def test_a_running_member_joins_again_at_a_cluster_that_has_only_its_offsets():
+    stage = Stage()
+    assert StreamThread(stage, "a").beat(member_epoch=5, topology=None) == "unknown_member_id"
+    stage.commit("", -1, 0, 7)
+    assert StreamThread(stage, "a").beat(member_epoch=5, topology=None) == "unknown_member_id"

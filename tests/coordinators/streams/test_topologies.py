@@ -17,6 +17,7 @@ FOREIGN_KEY_JOIN = [
     [
         (COUNTING, {}, {"r": 2, "log": 2}, 4),
         (COUNTING, {"r": 1}, {"log": 1}, 3),  # the source topic has grown
+        (COUNTING, {"log": 1}, {"r": 1}, 3),  # and then the repartition topic was deleted
         ([part("0", "a b", logs="log a")], {}, {"log": 5}, 5),
         ([part("0", reads="s"), part("1", reads="r:3", writes="s"), part("2", "a", writes="r")], {}, {"r": 3, "s": 3}, 8),
         ([part("0", "b", writes="r"), part("1", "a", reads="r", is_joined=True)], {}, {"r": 2}, 7),

@@ -59,7 +59,7 @@ def test_a_subscription_is_described_while_it_exists(controller_of: ControllerOf
         "metrics": ("*", SettingSource.CLIENT_METRICS),
     }
     controller.decide(subscribed("a", metrics=None), 0.0)
-    assert describe_client_metrics(controller.image, "a") == []
+    assert {setting.source for setting in describe_client_metrics(controller.image, "a")} == {SettingSource.DEFAULT}
 
 
 @pytest.mark.parametrize(
