@@ -106,7 +106,7 @@ def _without_quorum(failures: Sequence[NodeUnavailable]) -> Contact:
     ]:
         kind = WrongLogin if any(refusal.is_wrong_login for refusal in refusals) else AdminError
         raise (Unavailable if all(refusal.is_retriable for refusal in refusals) else kind)("; ".join(map(str, refusals)))
-    if all(failure.finding is ConnectionProblem.FOREIGN for failure in failures):
+    if any(failure.finding is ConnectionProblem.FOREIGN for failure in failures):
         raise Unavailable(f"{details}: is this the port for Kafka clients, and does it need TLS?")
     reasons = {failure.detail for failure in failures}
     where = ",".join(failure.address for failure in failures)

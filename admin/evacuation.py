@@ -17,6 +17,7 @@ HANDED_OVER_WITHIN_S = 5.0  # the node that answers may receive the change late
 FENCED_WITHIN_S = 15.0  # a node that has just stopped is in service until its session ends
 SLOW_S = 6 * 3600.0  # for the copy of one replica
 HINT_AFTER_S = 60.0
+OBSTACLE_HINT_AFTER_S = 10.0
 SLOW = "`quorumlog topics reassignments` shows what is copied, and `quorumlog cluster health` what is missing"
 
 
@@ -111,7 +112,8 @@ def wait_until_empty(
                     f"node {node_id} still has {left} of {held} replicas: {reason or SLOW}. The controller continues when it "
                     f"can, and a throttle stays. `quorumlog nodes undrain {node_id}` ends the decommission"
                 )
-            if now - progress_at > HINT_AFTER_S and last_hint != (reason or SLOW):
+            is_hint_due = now - progress_at > HINT_AFTER_S or now - copying_at > OBSTACLE_HINT_AFTER_S
+            if is_hint_due and last_hint != (reason or SLOW):
                 last_hint = reason or SLOW
                 observer.notify(f"no replica has arrived for {now - progress_at:.0f} s; {last_hint}")
             time.sleep(CHECK_S)

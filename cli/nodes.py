@@ -196,7 +196,7 @@ def decommission(node_id: int, dry_run: bool, speed: int | None, wait: bool, yes
     evacuation.wait_until_empty(read, node_id, replica_count, TERMINAL, is_patient=has_own_timeout())
     if topics:
         admin.moves.throttle(topics, None)
-    click.echo(f"node {node_id} has no replicas. Stop it, then: quorumlog nodes delete {node_id}")
+    click.echo(f"node {node_id} has no replicas. Stop it if it still runs, then: quorumlog nodes delete {node_id}")
 
 
 @nodes.command("delete")

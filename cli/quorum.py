@@ -105,6 +105,8 @@ def replace(old: int, new: int, yes: bool, timeout: float, dry_run: bool, bootst
     voters = admin.quorum.voters()
     if old == new:
         raise click.UsageError("OLD and NEW are the same node. A voter that returns with an empty disk needs no command")
+    if old not in voters and new in voters:  # still an error, because OLD may be mistyped
+        click.echo(f"node {new} is a voter already: an earlier run may have completed this replacement", err=True)
     require_voter(old, voters)
     if not _may_change(admin, voters, sorted({*voters, new} - {old}), dry_run=dry_run, yes=yes):
         return

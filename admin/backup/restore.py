@@ -32,7 +32,7 @@ from .history import Generation, History
 from .job import COPYING, DONE, UNKNOWN_ID, Choice, Job, Target
 from .progress import Progress
 from .schema_ids import SCHEMAS
-from .settings import Change, plan_settings
+from .settings import Change, differing_keys, plan_settings
 from .steps import run_steps
 from .subscriptions import Subscriptions, plan_subscriptions
 
@@ -269,7 +269,7 @@ class Restoration:
         wanted = dict(self._settings.resources)
         of_groups = wanted.pop("group", {})
         if not self._choice.rules:
-            if keys := sorted({key for resources in wanted.values() for values in resources.values() for key in values}):
+            if keys := differing_keys(self._admin, wanted):
                 self.notes.append(f"not restored without --rules: settings of the cluster and its brokers ({', '.join(keys)})")
             if self._settings.tenants:
                 self.notes.append(f"not restored without --rules: the tenants {', '.join(self._settings.tenants)}")

@@ -80,6 +80,17 @@ def _described(admin: Admin, kind: str, names: Sequence[str]) -> tuple[dict[str,
     return values, refused
 
 
+def differing_keys(admin: Admin, wanted: Mapping[str, Mapping[str, Values]]) -> list[str]:
+    """Return the names of these settings, without those that the cluster already has for all brokers, with the same value."""
+    present, _ = _described(admin, "broker", [EVERY] if EVERY in wanted.get("broker", {}) else [])
+    keys = set()
+    for kind, resources in wanted.items():
+        for name, values in resources.items():
+            current = present.get(name, {}) if kind == "broker" else {}
+            keys |= {key for key, value in values.items() if value is None or value != current.get(key)}
+    return sorted(keys)
+
+
 def plan_settings(
     admin: Admin,
     wanted: Mapping[str, Mapping[str, Values]],

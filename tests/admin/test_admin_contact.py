@@ -85,6 +85,11 @@ def test_each_kind_of_server_is_named(serve, responses, properties, sentence):
     assert sentence in str(failure.value)
 
 
+def test_a_dead_node_does_not_hide_that_the_others_may_need_tls(serve):
+    with pytest.raises(Unavailable, match="does it need TLS"):
+        contact(f"127.0.0.1:1,{serve()}")
+
+
 def test_a_cluster_that_has_never_responded_is_not_waited_for(monkeypatch):
     monkeypatch.setattr(time, "sleep", lambda _: pytest.fail("a retry"))
     with pytest.raises(Unavailable, match=r"no node answers at 127\.0\.0\.1:1: connection refused"):

@@ -100,6 +100,7 @@ def test_a_dead_voter_is_replaced_and_returns_as_a_learner(run: Run, cluster: Lo
     cluster.kill(dead)
     assert "1 of 2 voters would be up" in command("remove", up, "--yes", status=1)
     assert "voters = " in command("replace", dead, 4, "--yes")
+    assert "is a voter already" in command("replace", dead, 4, "--yes", status=1)
     cluster.start(dead)
     cluster.wait_ready()
     assert command.column("role")[dead] in ("learner", "observer")
