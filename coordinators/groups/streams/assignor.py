@@ -13,7 +13,7 @@ copies of one process's tasks are spread over the others, so that these can shar
 """
 
 from collections import Counter, defaultdict
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Generator, Iterable, Iterator, Mapping, Sequence
 from heapq import heappop, heappush
 from operator import eq, itemgetter
 
@@ -24,6 +24,7 @@ from .tasks import Task, Tasks
 NAME = "sticky"
 
 Zone = tuple[str | None, ...]
+Computation = Generator[int, None, dict[str, Tasks]]
 Rank = tuple[int, bool, float, str]  # see `_Standbys._rank`
 Places = Mapping[Task, Sequence[str]]  # the processes, or the members, at which each task is
 
@@ -38,8 +39,12 @@ class AssignorMember(Value, frozen=True):
 
 def assign(
     members: Iterable[AssignorMember], *, stateful: Iterable[Task], stateless: Iterable[Task], standby_count: int
-) -> dict[str, Tasks]:
-    """Return the target of each member, by its id. The order of the arguments' items has no effect."""
+) -> Computation:
+    """Compute the target of each member in steps, and return the targets by member id.
+
+    After each step, it yields the number of tasks or processes that it has handled, so that the caller can pause. The order of
+    the arguments' items has no effect.
+    """
     ordered = sorted(members, key=lambda member: member.member_id)
     if not ordered:
         return {}
@@ -50,20 +55,23 @@ def assign(
     was_active = _places((member.process_id, member.previous.active) for member in ordered)
     was_standby = _places((member.process_id, member.previous.standby) for member in ordered)
     is_stored = _places((member.process_id, member.stored) for member in ordered)
+    yield len(was_active)
 
     balance = _Balance(weights)
     with_state = balance.divide(stateful, was_active, was_standby, is_stored)
     without_state = balance.divide(stateless, was_active)
+    yield sum(map(len, [*with_state.values(), *without_state.values()]))
     zones = {member.process_id: member.zone for member in ordered}
     standbys = _Standbys(with_state, weights, zones, min(standby_count, len(weights) - 1))
-    standbys.keep(was_standby, was_active, is_stored)
-    standbys.fill()
+    yield from standbys.keep(was_standby, was_active, is_stored)
+    yield from standbys.fill()
 
     targets: dict[str, Tasks] = {}
     for process_id, of_process in threads.items():
         targets |= _among_threads(
             of_process, stateful=with_state[process_id], stateless=without_state[process_id], standby=standbys.tasks[process_id]
         )
+        yield len(with_state[process_id]) + len(without_state[process_id])
     return targets
 
 
@@ -148,7 +156,7 @@ class _Standbys:
         for process_id, zone in zones.items():
             self._zone_weights[zone] += weights[process_id]
 
-    def keep(self, *preferences: Places) -> None:
+    def keep(self, *preferences: Places) -> Iterator[int]:
         """Leave copies in the processes that have their state, unless these have their share or another zone is better."""
         fair_loads = self._fair_loads()
         for places in preferences:
@@ -156,6 +164,7 @@ class _Standbys:
                 for process_id in places.get(task, ()):
                     if len(holders) > self._count or process_id in holders:
                         continue
+                    yield 1
                     if self._load(process_id) >= fair_loads[self._zones[process_id]] or self._has_share(
                         process_id, of=holders[0]
                     ):
@@ -164,7 +173,7 @@ class _Standbys:
                     if not overlap or all(overlap <= self._overlap(zone, holders) for zone in self._zone_weights):
                         self._add(process_id, task)
 
-    def fill(self) -> None:
+    def fill(self) -> Iterator[int]:
         """Place each missing copy in the process with the best rank."""
         for owner, tasks in self._active.items():
             lacking = [task for task in sorted(tasks) if len(self._holders[task]) <= self._count]
@@ -175,9 +184,11 @@ class _Standbys:
                 if process_id != owner:
                     heappush(by_zone[zone], self._rank(process_id, [owner]))
             leading = sorted(map(heappop, by_zone.values()))
+            yield len(self._zones)
             for task in lacking:
                 while len(self._holders[task]) <= self._count:
                     self._place(task, leading, by_zone)
+                    yield 1
 
     def _place(self, task: Task, leading: list[Rank], by_zone: Mapping[Zone, list[Rank]]) -> None:
         """Place one copy of a task, and update the heaps.

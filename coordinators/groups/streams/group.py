@@ -10,6 +10,7 @@ from quorumlog.wire.errors import ClusterError, ErrorCode
 
 from ...results import Body
 from ..consumer.group import COMMIT_VERSION_MIN
+from .assignor import Computation
 from .partitioning import Partitioning
 from .records import (
     FIRST_EPOCH,
@@ -51,6 +52,7 @@ class Derived:
     partitioning: Partitioning = field(default_factory=Partitioning)
     endpoints: tuple[int, list[Body]] | None = None  # see `endpoints.py`
     gathers_until: float = 0.0  # a group that was empty waits for more members until then
+    assigning: tuple[int, Computation] | None = None  # the epoch whose targets are being computed, and the remaining steps
     rests_until: float = 0.0  # a large group is not assigned again before then
 
 

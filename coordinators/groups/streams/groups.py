@@ -151,6 +151,7 @@ class StreamsGroups:
         if predecessor is not None and predecessor.member_id != message.member_id:
             self._log(StreamsTarget(group_id, message.member_id, group.targets.get(predecessor.member_id)))
             self._forget(group, predecessor)
+            group.derived.assigning = None  # it would give the tasks to the predecessor's id
         return group
 
     def _stay(self, request: Heartbeat, owned: Tasks | None) -> StreamsGroup:
@@ -207,10 +208,15 @@ class StreamsGroups:
         self._context.buffer.reply(request.waiter, plain_response(request, message.member_epoch, config))
 
     def on_timer(self, key: Key, now: float, wall_ms: int) -> None:
-        """Remove a member whose session has expired, or which has not revoked its tasks within its rebalance timeout."""
-        _, _, group_id, member_id = map(str, key)
-        group = self._group(group_id)
-        self._remove(group, group.members[member_id])
+        """Continue an assignment, or remove a member whose session or rebalance timeout has expired."""
+        _, kind, group_id, member_id = map(str, key)
+        group = self._context.groups.get(group_id)
+        if not isinstance(group, StreamsGroup):  # it was deleted during an assignment
+            return
+        if kind == update.ASSIGNMENT:
+            update.continue_assignment(self._context, group, now)
+        else:
+            self._remove(group, group.members[member_id])
 
     def _remove(self, group: StreamsGroup, member: Member) -> None:
         """Remove a member in a new epoch. The last member ends a shutdown, so that the application can start again."""

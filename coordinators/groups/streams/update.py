@@ -10,15 +10,18 @@ from msgspec.structs import replace
 from ..consumer.checks import JOIN_EPOCH
 from ..context import Context
 from . import assignor
-from .group import Member, StreamsGroup
+from .group import STREAMS, Member, StreamsGroup
 from .partitioning import partitioning_of, topics_hash
 from .reconcile import next_tasks
 from .records import NOT_VALIDATED, MemberTasks, StreamsAssignment, StreamsGroupMetadata, StreamsTarget, StreamsTargetEpoch
 from .tasks import NO_TASKS, Task, Tasks
 
-# A large group rests after each assignment, for about twenty times its duration. Members that join in a crowd then share one.
+# A large group rests after each assignment, for several times its duration. Members that join in a crowd then share one.
 SMALL_GROUP_ITEMS = 500  # members and copies of tasks
 REST_PER_ITEM_S = 0.0002
+# Its assignment is computed in parts, between which the node serves others.
+PART_ITEMS, PART_PAUSE_S = 1_000, 0.001
+ASSIGNMENT = "assignment"  # the timer for the next part
 
 
 def advance_epoch(context: Context, group: StreamsGroup, *, forced: bool) -> None:
@@ -47,9 +50,9 @@ def advance_epoch(context: Context, group: StreamsGroup, *, forced: bool) -> Non
 
 
 def assign(context: Context, group: StreamsGroup, now: float) -> None:
-    """Compute and log the targets for the group's epoch, unless it has them or must wait."""
+    """Begin to compute the targets for the group's epoch, unless it has them or must wait."""
     derived = group.derived
-    if group.target_epoch >= group.metadata.epoch or now < max(derived.gathers_until, derived.rests_until):
+    if derived.assigning or group.target_epoch >= group.metadata.epoch or now < max(derived.gathers_until, derived.rests_until):
         return
     config = context.config_of(group.group_id)
     stateful: list[Task] = []
@@ -69,13 +72,33 @@ def assign(context: Context, group: StreamsGroup, now: float) -> None:
         if not group.is_stale(member)
     ]
     standby_count = config.group_streams_num_standby_replicas
-    targets = assignor.assign(candidates, stateful=stateful, stateless=stateless, standby_count=standby_count)
-    for member_id in sorted(group.members):
-        if (target := targets.get(member_id, NO_TASKS)) != group.targets.get(member_id):
-            context.buffer.log(StreamsTarget(group.group_id, member_id, target))
-    context.buffer.log(StreamsTargetEpoch(group.group_id, group.metadata.epoch))
+    computation = assignor.assign(candidates, stateful=stateful, stateless=stateless, standby_count=standby_count)
+    derived.assigning = group.metadata.epoch, computation
     items = len(group.members) + len(stateless) + len(stateful) * (1 + standby_count)
     derived.rests_until = now + (items - SMALL_GROUP_ITEMS) * REST_PER_ITEM_S
+    continue_assignment(context, group, now)
+
+
+def continue_assignment(context: Context, group: StreamsGroup, now: float) -> None:
+    """Compute the next part of a group's targets. Log them if they are complete, and otherwise set a timer.
+
+    They belong to the epoch in which the computation began. If members have come or gone since, another one follows.
+    """
+    if group.derived.assigning is None:
+        return
+    epoch, computation = group.derived.assigning
+    handled = 0
+    try:
+        while handled < PART_ITEMS:
+            handled += next(computation)
+    except StopIteration as finished:
+        group.derived.assigning = None
+        for member_id in sorted(group.members):
+            if (target := finished.value.get(member_id, NO_TASKS)) != group.targets.get(member_id):
+                context.buffer.log(StreamsTarget(group.group_id, member_id, target))
+        context.buffer.log(StreamsTargetEpoch(group.group_id, epoch))
+    else:
+        context.timers.set((STREAMS, ASSIGNMENT, group.group_id, ""), now + PART_PAUSE_S)
 
 
 def reconcile(context: Context, group: StreamsGroup, member: Member, sent_epoch: int, owned: Tasks | None, now: float) -> None:

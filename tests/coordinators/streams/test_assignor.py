@@ -3,8 +3,18 @@
 import random
 from collections import Counter
 
-from quorumlog.coordinators.groups.streams.assignor import AssignorMember, assign
+from quorumlog.coordinators.groups.streams import assignor
+from quorumlog.coordinators.groups.streams.assignor import AssignorMember
 from quorumlog.coordinators.groups.streams.tasks import NO_TASKS
+
+
+def assign(members, **how):
+    computation = assignor.assign(members, **how)
+    try:
+        while True:
+            next(computation)
+    except StopIteration as finished:
+        return finished.value
 
 
 def tasks(name, count):

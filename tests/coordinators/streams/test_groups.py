@@ -5,6 +5,7 @@ import random
 import pytest
 
 from quorumlog.coordinators.groups.codec import decode_record
+from quorumlog.coordinators.groups.streams import update
 from quorumlog.coordinators.groups.streams.tasks import NO_TASKS
 from quorumlog.metadata.persistent import PersistentMap
 from quorumlog.wire.codes import ApiKey, ErrorCode
@@ -24,8 +25,13 @@ def test_the_first_assignment_waits_for_more_members():
 def test_a_crowd_that_joins_a_large_group_shares_one_assignment():
     stage = Stage({"in": 1_000, "log": 1_000})
     threads = settle(*(StreamThread(stage, name) for name in "abcd"))
-    assert stage.group.target_epoch == 2
-    stage.wait(1)
+    for epoch in (2, 5):
+        for _ in range(5):  # for the parts of the assignment
+            stage.wait(0.01)
+        settle(*threads)
+        assert stage.group.target_epoch == epoch
+        stage.wait(1)
+        settle(*threads)
     assert [len(thread.tasks.active) for thread in settle(*threads)] == [250] * 4
 
 
@@ -238,3 +244,24 @@ def test_a_running_member_joins_again_at_a_cluster_that_has_only_its_offsets():
     assert StreamThread(stage, "a").beat(member_epoch=5, topology=None) == "unknown_member_id"
     stage.commit("", -1, 0, 7)
     assert StreamThread(stage, "a").beat(member_epoch=5, topology=None) == "unknown_member_id"
+
+
+@pytest.mark.parametrize("interruption", ["a join", "a static restart", "a failover"])
+def test_an_assignment_in_parts_gives_out_all_tasks_despite(interruption, monkeypatch):
+    monkeypatch.setattr(update, "PART_ITEMS", 1)
+    stage = Stage(num_standby_replicas=1)
+    threads = [StreamThread(stage, "a1", instance_id="a")]
+    settle(*threads)
+    assert (stage.group.state_name, threads[0].roles) == ("Assigning", ([], []))
+    if interruption == "a join":
+        threads.append(StreamThread(stage, "b"))
+    elif interruption == "a static restart":
+        threads[0].beat(member_epoch=-2)
+        threads = [StreamThread(stage, "a2", instance_id="a")]
+    else:
+        stage.fail_over()
+    for _ in range(20):
+        settle(*threads)
+        stage.wait(0.01)
+    assert stage.group.state_name == "Stable"
+    assert sorted(thread.roles for thread in threads) == ([([0], [1]), ([1], [0])] if len(threads) == 2 else [([0, 1], [])])
