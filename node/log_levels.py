@@ -24,6 +24,7 @@ FIXED = (__name__, "quorumlog.node.features.audit")
 # Names from the runbooks of Apache Kafka, each with the logger of the part that does the same work here.
 KAFKA_NAMES = {
     "kafka": TOP,
+    "kafka.authorizer.logger": REQUESTS,  # its lines have the principal, and each refused topic or group
     "kafka.cluster.Replica": "quorumlog.node.replication.sender",
     "kafka.controller": "quorumlog.node.controller",
     "kafka.coordinator": "quorumlog.node.coordination",

@@ -126,6 +126,8 @@ def _fine(group: TimedGroup) -> str:
         return f"No record waits. The lag of {group.lag:,} counts markers, duplicates, or aborted, delayed or deleted records."
     if group.members:
         return "The group has read everything."
+    if all(row.committed is None for row in group.partitions):
+        return "The group has no members, and has committed no offsets. If it should run, read the application's log."
     return f"The group has no members, and has read everything.{_last_commit(group.partitions)}"
 
 
@@ -248,7 +250,7 @@ def _most_lag(group: TimedGroup) -> Iterator[Finding]:
     heaviest = max(member_rows, key=lambda row: row.lag or 0)
     has_siblings = sum(row.topic == heaviest.topic for row in group.partitions) > 1
     if has_siblings and heaviest.advances and (heaviest.lag or 0) > MOST * group.lag:
-        guess = "this partition gets more records than the others."
+        guess = "this partition gets more records than the others, or the member has died and its session has not expired yet."
         command = f"quorumlog partitions hot {heaviest.topic}"
         yield _about(
             member_rows, Finding("slowest", "info", f"{observed} Most are in {heaviest.place}.", guess=guess, command=command)

@@ -32,6 +32,7 @@ def group(*partitions: TimedLag, members: tuple[str, ...] = ("m",), state: str =
     ("described", "expected"),
     [
         (group(row(0)), "The group has read everything."),
+        (group(members=()), "has no members, and has committed no offsets"),
         (group(row(0, None, lag=7_000), members=()), "The group has no members, and 7,000 records wait."),
         (group(row(0, None, committed=101), members=()), "beyond the end of the log: t-0"),
         (group(row(0, lag=1, is_drained=True)), "No record waits. The lag of 1 counts markers"),

@@ -17,7 +17,7 @@ def check_accepts_acls(services: Basics, call: Call[Any]) -> None:
         raise ClusterError(
             ErrorCode.security_disabled,
             f"node {services.config.node_id} does not enforce ACLs, because none of its listeners authenticates clients. "
-            "Set authorization=acl to enforce them, or authorization=none to prepare them",
+            "Set authorization=none to prepare them. To enforce them, give the nodes such a listener, and super_users",
         )
 
 
