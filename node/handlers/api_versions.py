@@ -43,6 +43,9 @@ def handle_api_versions(services: ConnectionServices, call: Call[requests.ApiVer
     epoch = services.image.index
     if call.message is None:  # an unknown version: answered in v0, so that the client can choose another
         return ErrorCode.unsupported_version, apis
+    sasl = call.client.sasl
+    if sasl is not None and sasl.is_under_way and sasl.authenticated is None:
+        return ErrorCode.illegal_sasl_state, apis
     message = call.message
     if call.version >= 3 and not is_valid_client_software(message.client_software_name, message.client_software_version):
         return ErrorCode.invalid_request, apis

@@ -1,6 +1,6 @@
 """What the clients of a listener with SASL may send, and when.
 
-ApiVersions    at any time
+ApiVersions    at any time; in the middle of the first authentication it gets ILLEGAL_SASL_STATE, as in Kafka
 SaslHandshake  at any time; with v0 the messages of the mechanism follow without Kafka's header (KIP-43)
 SaslAuthenticate (KIP-152)
 all others     after authentication, until the session ends (KIP-368)
