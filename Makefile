@@ -16,7 +16,7 @@ unexport PYTHONDONTWRITEBYTECODE
 .DEFAULT_GOAL := help
 # Several targets install into the same .venv.
 .NOTPARALLEL:
-.PHONY: help demo shop test test-rest test-all coverage verify fix proto bench figures picture chaos attacks sim clients dead-machine reactions streams foreign-suites million nightly weekly compose-test docs tutorials pages wheels lowest release clean
+.PHONY: help demo shop test test-rest test-all coverage verify fix proto bench figures picture chaos attacks sim clients dead-machine reactions streams foreign-suites kafka-suite million nightly weekly compose-test docs tutorials pages wheels lowest release clean
 
 help: ## say what can be made
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/make \1	\2/p' Makefile | expand -t 20
@@ -96,6 +96,9 @@ streams: $(INSTALLED) ## stream engines and Kafka's copier work while nodes are 
 
 foreign-suites: $(INSTALLED) ## run the test suites of kafka-python, confluent-kafka and franz-go against quorumlog; ARGS=--list names each test
 	$(BIN)/python -m tests.foreign $(ARGS)
+
+kafka-suite: $(INSTALLED) ## run Apache Kafka's own integration tests against quorumlog; ARGS=CLASS selects, ARGS=--failed repeats
+	$(BIN)/python -m tests.foreign.kafka $(ARGS)
 
 million: $(INSTALLED) ## a million rows through change capture and the outbox while everything is killed; then beside Debezium
 	$(BIN)/python -m tests.streams --engine cdc,outbox --rows 1000000

@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from fnmatch import fnmatchcase
 
-COUNT = 971
+COUNT = 1075
 PACKAGES = {
     "kafka.api": """
         AuthorizerIntegrationTest DelegationTokenEndToEndAuthorizationWithOwnerTest PlaintextAdminIntegrationTest
