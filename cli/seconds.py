@@ -1,5 +1,6 @@
 """The type of options that take a time in seconds."""
 
+import math
 from typing import Any
 
 import click
@@ -20,6 +21,8 @@ class AnySeconds(click.types.FloatParamType):
                 seconds = duration_ms(value) / 1000
             except ValueError:
                 self.fail(f"{value!r} is neither a number of seconds nor a duration such as 90s, 15m or 2h", param, ctx)
+        if math.isnan(seconds):  # it would pass every check of a range
+            self.fail(f"{value!r} is not a duration", param, ctx)
         return super().convert(seconds, param, ctx)
 
 
