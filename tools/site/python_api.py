@@ -104,5 +104,5 @@ def _definitions_in(module: str) -> dict[str, ast.ClassDef | Function]:
 
 
 def _formatted(definitions: list[str]) -> str:
-    command = [sys.executable, "-m", "ruff", "format", "--stdin-filename", "api.pyi"]
+    command = [sys.executable, "-m", "ruff", "format", "--stdin-filename", "api.py"]
     return subprocess.check_output(command, input="\n\n".join(definitions), encoding="utf-8", timeout=60)

@@ -10,6 +10,8 @@ from tests.foreign import outcomes
 from tests.foreign.kafka.workers import Result
 from tests.foreign.outcomes import FAILED, PASSED, REASON_LENGTH_MAX, SKIPPED, UNEXPLAINED, Outcome
 
+END_OF_INVOCATION = "\n=====\n"  # a method runs once for each of its parameters
+
 
 class Kind(StrEnum):
     INTERNALS = "needs Kafka's internals"
@@ -31,8 +33,10 @@ def judge(result: Result, differences: Sequence[Difference]) -> Outcome:
         return Outcome(result.test, UNEXPLAINED, f"a node reported a bug: {_first_line(result.bugs[0])}")
     if not result.failure:
         return Outcome(result.test, SKIPPED, result.skipped) if result.skipped else Outcome(result.test, PASSED)
+    failures = result.failure.removesuffix(END_OF_INVOCATION).split(END_OF_INVOCATION)
     for difference in differences:
-        if any(fnmatchcase(result.test, pattern) and text in result.failure for pattern, text in difference.tests.items()):
+        texts = [text for pattern, text in difference.tests.items() if fnmatchcase(result.test, pattern)]
+        if all(any(text in failure for text in texts) for failure in failures):
             return Outcome(result.test, FAILED, difference.reason)
     return Outcome(result.test, UNEXPLAINED, _first_line(result.failure))
 

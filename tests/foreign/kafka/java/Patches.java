@@ -39,8 +39,9 @@ public final class Patches {
     public static synchronized boolean noteIfWording(Object expected, Object actual) {
         String wanted = String.valueOf(expected);
         String given = String.valueOf(actual);
+        boolean hasOnlyOtherNumbers = wanted.replaceAll("-?\\d+", "").equals(given.replaceAll("-?\\d+", ""));
         boolean isWording = expected instanceof String
-            ? wanted.matches(SENTENCE) && given.matches(SENTENCE)
+            ? wanted.matches(SENTENCE) && given.matches(SENTENCE) && !hasOnlyOtherNumbers
             : !wanted.equals(given) && wanted.replaceAll(ERROR_MESSAGE, "").equals(given.replaceAll(ERROR_MESSAGE, ""));
         if (isWording) {
             WORDING_DIFFERENCES.add("expected: <" + wanted + "> but was: <" + given + ">");

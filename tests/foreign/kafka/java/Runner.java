@@ -26,6 +26,9 @@ import org.junit.platform.launcher.core.LauncherFactory;
 /** Lists and runs tests for workers.py. Each line of the input is a request in JSON, and gets one line of output. */
 public final class Runner {
     static final String JAAS_FILE = "java.security.auth.login.config";
+    private static final String END_OF_INVOCATION = "\n=====\n"; // as in verdict.py
+    // Its variants differ in what the broker must do. Those of most classes differ in where Kafka runs its controller.
+    private static final String WITH_ALL_VARIANTS = ".*\\.ConsumerTopicCreationTest";
     private static final Launcher LAUNCHER =
         LauncherFactory.create(LauncherConfig.builder().enablePostDiscoveryFilterAutoRegistration(false).build());
     private static double reportedCpuSeconds;
@@ -51,13 +54,14 @@ public final class Runner {
         return Map.of("tests", names);
     }
 
-    /** Runs a method with all its parameters. If it asks for several variants of a cluster, it gets the first. */
+    /** Runs a method with all its parameters. If it asks for several variants of a cluster, it usually gets the first. */
     private static Map<String, Object> run(String name) {
         String[] classAndMethod = name.split("#");
         var request = request();
         for (TestIdentifier test : testsOf(classAndMethod[0])) {
             if (method(test).getMethodName().equals(classAndMethod[1])) {
-                String variant = hasClusterAnnotation(method(test)) ? "/[test-template-invocation:#1]" : "";
+                boolean isOnlyFirst = hasClusterAnnotation(method(test)) && !classAndMethod[0].matches(WITH_ALL_VARIANTS);
+                String variant = isOnlyFirst ? "/[test-template-invocation:#1]" : "";
                 request.selectors(DiscoverySelectors.selectUniqueId(test.getUniqueId() + variant));
             }
         }
@@ -130,7 +134,7 @@ public final class Runner {
             hasPassed |= test.isTest() && result.getThrowable().isEmpty();
             result.getThrowable().ifPresent(error -> {
                 error.printStackTrace(new PrintWriter(traces));
-                traces.write("in " + test.getDisplayName() + "\n");
+                traces.write("in " + test.getDisplayName() + END_OF_INVOCATION);
             });
         }
 
