@@ -28,6 +28,7 @@ def test_accepted_failures_are_counted_by_kind():
         ([ONE, Result("A#two")], "no test A#two failed"),
         ([ONE, Result("A#two", TWO.failure, bugs=["Traceback"])], "a node reported a bug"),
         ([ONE, Result("B#passes", bugs=["Traceback"])], "a node reported a bug"),
+        ([ONE, Result("A#two", f"{TWO.failure}{verdict.END_OF_INVOCATION}records are lost")], "A#two failed: "),
         ([ONE], "the report has 1 tests"),
     ],
 )
