@@ -33,8 +33,8 @@ def lowest_versions() -> list[str]:
 def main() -> int:
     with tempfile.TemporaryDirectory(prefix="quorumlog-lowest-") as name:
         directory = Path(name)
-        for package in (marker.parent for marker in ROOT.glob("*/py.typed")):
-            shutil.copytree(package, directory / "source" / package.name, ignore=shutil.ignore_patterns("__pycache__"))
+        for folder in [ROOT / "deploy", *(marker.parent for marker in ROOT.glob("*/py.typed"))]:
+            shutil.copytree(folder, directory / "source" / folder.name, ignore=shutil.ignore_patterns("__pycache__"))
         for file in ("pyproject.toml", "README.md", "LICENSE"):
             shutil.copy(ROOT / file, directory / "source")
         (directory / "lowest.txt").write_text("\n".join(lowest_versions()))

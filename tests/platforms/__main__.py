@@ -102,8 +102,8 @@ def conda(directory, *words):
 
 def source(directory):
     """A copy of the working tree, in which the build may leave its files."""
-    for package in (marker.parent for marker in ROOT.glob("*/py.typed")):
-        shutil.copytree(package, directory / "source" / package.name, ignore=shutil.ignore_patterns("__pycache__"))
+    for folder in [ROOT / "deploy", *(marker.parent for marker in ROOT.glob("*/py.typed"))]:
+        shutil.copytree(folder, directory / "source" / folder.name, ignore=shutil.ignore_patterns("__pycache__"))
     for file in ("pyproject.toml", "README.md", "LICENSE"):
         shutil.copy(ROOT / file, directory / "source")
     return directory / "source"

@@ -145,7 +145,7 @@ class FakeNode:
         self.large_requests = LargeRequests(self._worker, LoopClock().now)
 
     async def start(self) -> None:
-        config = NodeConfig(node_id=self.node_id, cluster_id="fake", data_dir="none", voters="1@h:1")
+        self.config = config = NodeConfig(node_id=self.node_id, cluster_id="fake", data_dir="none", voters="1@h:1")
         table = {key: replace(API_TABLE[key], handle=_counted(key, handler)) for key, handler in HANDLERS.items()}
         dispatcher = Dispatcher(cast(Services, self), table | {API_VERSIONS: API_TABLE[API_VERSIONS]})
         authenticator = Authenticator(config, LoopClock(), self._worker, image=lambda: self.image)
