@@ -36,11 +36,6 @@ def test_what_fails_a_run(results, complaint):
     assert complaint in verdict.complaints(judged(*results), ACCEPTED, 2)[0]
 
 
-def test_a_bug_gets_no_second_attempt():
-    results = [Result("B#slow", "timed out"), Result("B#slow", "timed out", bugs=["Traceback"]), ONE]
-    assert [verdict.may_repeat(result, ACCEPTED) for result in results] == [True, False, False]
-
-
 def test_a_test_that_aims_at_nobody_cannot_be_selected():
     tests = ["p.A#one", "p.AB#one", "p.ProducerFailureHandlingTest#testWrongBrokerList"]
     assert selection.select(tests, ["A"]) == ["p.A#one"]

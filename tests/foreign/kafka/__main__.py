@@ -17,7 +17,6 @@ from tests.foreign.kafka.workers import Result, Worker, WorkerError, run_all
 
 KEPT = Path(".run/kafka-suite").absolute()
 RESULTS = KEPT / "results.jsonl"  # since the last whole run began; the last line of a test counts
-REPEATED_MAX = 10
 
 
 @click.command()
@@ -41,9 +40,7 @@ def main(patterns: Sequence[str], failed: bool, only_list: bool, workers: int) -
         return
     if is_whole:
         RESULTS.unlink(missing_ok=True)
-    results = _run(tests, workers, KEPT)
-    if is_whole:
-        results |= _repeat_alone([test for test in tests if verdict.may_repeat(results[selection.short_name(test)], DIFFERENCES)])
+    results = _run(tests, workers)
     judged = [verdict.judge(result, DIFFERENCES) for result in results.values()]
     click.echo(f"\n{outcomes.table(judged, name_passed=False)}\n\n{verdict.counts(judged, DIFFERENCES)}")
     if complaints := verdict.complaints(judged, DIFFERENCES if is_whole else (), selection.COUNT if is_whole else len(tests)):
@@ -66,20 +63,11 @@ def _last_failures() -> set[str]:
     return {test for test, outcome in last.items() if outcome.result == outcomes.UNEXPLAINED}
 
 
-def _repeat_alone(tests: Sequence[str]) -> dict[str, Result]:
-    """Give a few failed tests a second attempt. Some have deadlines or races of their own, which a busy machine loses."""
-    if not 0 < len(tests) <= REPEATED_MAX:
-        return {}
-    click.echo("\nThe second attempt of failed tests, one at a time:")
-    return _run(tests, 1, KEPT / "second-attempt")
-
-
-def _run(tests: Sequence[str], workers: int, logs: Path) -> dict[str, Result]:
-    logs.mkdir(exist_ok=True)
-    click.echo(f"{len(tests)} tests; the logs of each failure are in {logs}")
+def _run(tests: Sequence[str], workers: int) -> dict[str, Result]:
+    click.echo(f"{len(tests)} tests; the logs of each failure are in {KEPT}")
     started = time.monotonic()
     results = {}
-    with RESULTS.open("a") as kept, closing(run_all(tests, workers, logs)) as finished:
+    with RESULTS.open("a") as kept, closing(run_all(tests, workers, KEPT)) as finished:
         for result in finished:
             print(json.dumps(asdict(result)), file=kept, flush=True)
             results[result.test] = result

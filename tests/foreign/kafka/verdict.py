@@ -41,11 +41,6 @@ def judge(result: Result, differences: Sequence[Difference]) -> Outcome:
     return Outcome(result.test, UNEXPLAINED, _first_line(result.failure))
 
 
-def may_repeat(result: Result, differences: Sequence[Difference]) -> bool:
-    """Return whether a test has failed without an explanation, and without a bug that a second attempt could hide."""
-    return not result.bugs and judge(result, differences).result == UNEXPLAINED
-
-
 def complaints(judged: Sequence[Outcome], differences: Sequence[Difference], count: int) -> list[str]:
     """Return why a run has failed: an unexplained failure, a missing test, or an entry of the differences that no test needs."""
     unneeded = [
