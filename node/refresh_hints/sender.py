@@ -19,12 +19,13 @@ from quorumlog.host.sleep import sleep
 from quorumlog.metadata.image import Image
 from quorumlog.security.client import Client
 from quorumlog.wire import requests
+from quorumlog.wire.acls import Operation, ResourceType
 from quorumlog.wire.batches import read_header
 from quorumlog.wire.codes import ApiKey
 from quorumlog.wire.errors import ErrorCode
-from quorumlog.wire.fetch import FetchedPartition, FetchedTopic, FetchRequest, FetchResponse
+from quorumlog.wire.fetch import FetchedPartition, FetchedTopic, FetchRequest, FetchResponse, FetchTopic
 from quorumlog.wire.ids import NodeId, TopicPartition
-from quorumlog.wire.produce import ProducedPartition, ProducedTopic, ProduceRequest, ProduceResponse
+from quorumlog.wire.produce import ProducedPartition, ProducedTopic, ProduceRequest, ProduceResponse, ProduceTopic
 
 from ..controller.cluster_view import ClusterView
 from ..kafka.api import AnyApi, Call
@@ -150,7 +151,7 @@ class HintSender:
     def _handle_produce(self, api: AnyApi, services: Services, call: Call[ProduceRequest]) -> Any:
         client = call.client
         if client in self._draining and call.message.acks != 0:
-            return _refuse_produce(call)
+            return _refuse_produce(services, call)
         plan = self._current_plan()
         if plan is None:
             return api.handle(services, call)
@@ -166,7 +167,7 @@ class HintSender:
         if action is Action.REFUSE_AND_CLOSE:
             self._draining[client] = self._connections[client], self._now()
         self.hint_count += 1
-        return _refuse_produce(call)
+        return _refuse_produce(services, call)
 
     def _handle_fetch(self, api: AnyApi, services: Services, call: Call[FetchRequest]) -> Any:
         plan = self._current_plan()
@@ -177,7 +178,7 @@ class HintSender:
         if action is Action.END_SESSION:
             return FetchResponse((), error_code=ErrorCode.fetch_session_id_not_found)
         self.hint_count += 1
-        return _refuse_fetch(call.message)
+        return _refuse_fetch(services, call)
 
     def _handle_metadata(self, api: AnyApi, services: Services, call: Call[requests.Metadata]) -> Any:
         if self._plan is not None and (call.message.topics is None or call.message.topics):
@@ -204,7 +205,7 @@ def _wrapped(dispatcher: Dispatcher, api_key: int, handle: Callable[[AnyApi, Ser
 def _is_resent(services: Services, request: ProduceRequest) -> bool:
     """Return whether this node has stored one of the request's batches before. Their headers must be valid."""
     for topic in request.topics:
-        name = topic.name if topic.name is not None else services.image.topic_names.get(topic.topic_id, "")
+        name = _name_of(services, topic)
         for produced in topic.partitions:
             partition = services.replicas.partitions.get(TopicPartition(name, produced.index))
             if partition is not None and partition.appender.has_stored(
@@ -214,23 +215,39 @@ def _is_resent(services: Services, request: ProduceRequest) -> bool:
     return False
 
 
-def _refuse_produce(call: Call[ProduceRequest]) -> ProduceResponse:
+def _refuse_produce(services: Services, call: Call[ProduceRequest]) -> ProduceResponse:
     """Refuse all batches of a request. The response names no leader (KIP-951), which would spare the client its refresh."""
     topics = []
     for topic in call.message.topics:
+        code = _error_for(services, call, Operation.WRITE, topic)
+        reason = REASON if code is HINT else None
         refused = []
         for partition in topic.partitions:
             # The batches that are pipelined behind this one must get a retriable error, too.
             call.client.unacknowledged.on_batch((topic.name or topic.topic_id, partition.index), partition.records)
-            refused.append(ProducedPartition(partition.index, error_code=HINT, error_message=REASON))
+            refused.append(ProducedPartition(partition.index, error_code=code, error_message=reason))
         topics.append(ProducedTopic(topic.name, topic.topic_id, tuple(refused)))
     return ProduceResponse(tuple(topics))
 
 
-def _refuse_fetch(request: FetchRequest) -> FetchResponse:
+def _refuse_fetch(services: Services, call: Call[FetchRequest]) -> FetchResponse:
     """Refuse all partitions of a full fetch, and open no session."""
     topics = []
-    for topic in request.topics:
-        refused = [FetchedPartition(wanted.partition, error_code=HINT, aborted_transactions=()) for wanted in topic.partitions]
+    for topic in call.message.topics:
+        code = _error_for(services, call, Operation.READ, topic)
+        refused = [FetchedPartition(wanted.partition, error_code=code, aborted_transactions=()) for wanted in topic.partitions]
         topics.append(FetchedTopic(topic.name, topic.topic_id, tuple(refused)))
     return FetchResponse(tuple(topics))
+
+
+def _error_for(services: Services, call: Call[Any], operation: Operation, topic: FetchTopic | ProduceTopic) -> ErrorCode:
+    """Return the hint's error code, or the denial that the client would get without a hint. A denial is audited."""
+    name = _name_of(services, topic)
+    if name and services.authorizer.refuses(call.client, operation, ResourceType.TOPIC, name):
+        return ErrorCode.topic_authorization_failed
+    return HINT
+
+
+def _name_of(services: Services, topic: FetchTopic | ProduceTopic) -> str:
+    """Return the name of a requested topic. It is empty if the topic's id is unknown."""
+    return topic.name if topic.name is not None else services.image.topic_names.get(topic.topic_id, "")
