@@ -4,6 +4,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from enum import IntEnum
 
+from quorumlog.wire.client.conversation import OWN_SOFTWARE
 from quorumlog.wire.codes import ApiKey, ErrorCode
 
 from .errors import Refused, Unsupported, checked
@@ -126,8 +127,7 @@ class Features:
 
     def _of(self, node: Node) -> dict[str, Feature]:
         """Request the features that a node supports, with their levels in the cluster."""
-        body = {"client_software_name": "quorumlog-admin", "client_software_version": "1"}
-        response = checked(self._transport.send(ApiKey.API_VERSIONS, body, node=node, versions=range(3, 100)))
+        response = checked(self._transport.send(ApiKey.API_VERSIONS, OWN_SOFTWARE, node=node, versions=range(3, 100)))
         levels = {feature.name: feature.max_version_level for feature in response.finalized_features}
         return {
             feature.name: Feature(levels.get(feature.name, 0), feature.min_version, feature.max_version)

@@ -15,7 +15,11 @@ from kio.static.constants import EntityType
 
 Field = tuple[str, Any, Any, dict[str, Any]]  # name, annotation, default, kio's metadata
 Changes = dict[str, Any]
-"""By the name of a field: the list that replaces it, in which KEPT is the field itself; or the Changes of an array's items."""
+"""The changes that turn a message into its next version, by the name of the field.
+
+A value is either the list of fields that replaces the field, in which KEPT stands for the field itself, or the `Changes` of
+an array's items.
+"""
 KEPT = None
 
 

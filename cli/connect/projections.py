@@ -9,7 +9,7 @@ import click
 from quorumlog.cli.aliases import AliasedGroup
 from quorumlog.cli.options import confirm_removal, removal_options
 from quorumlog.cli.output import output_option, print_rows
-from quorumlog.cli.running import how_to_install
+from quorumlog.cli.running import requiring_extra
 
 if TYPE_CHECKING:
     from sqlalchemy import Engine
@@ -134,14 +134,12 @@ def _check_unused(engine: "Engine", projection: str, version: int) -> None:
 @contextlib.contextmanager
 def _database(url: str) -> Iterator["Engine"]:
     """Open a SQLAlchemy engine for the block. Database errors and a missing driver become a one-line error of the command."""
-    try:
+    with requiring_extra("projections"):
         from sqlalchemy import create_engine, make_url
         from sqlalchemy.exc import SQLAlchemyError
 
         from quorumlog.clients.projections import ProjectionError
         from quorumlog.connect.drivers import with_driver
-    except ImportError as error:
-        raise click.ClickException(f"{error}: {how_to_install('projections')}") from error
     try:
         engine = create_engine(with_driver(make_url(url)))
         try:

@@ -6,7 +6,7 @@ import time
 from dataclasses import dataclass
 
 from tests.clients.dead_machine.scene import DEAD, FEED, GROUP, HEALTHY, PARTITIONS, TRANSACTION
-from tests.clients.driver import Member, wire_record
+from tests.clients.driver import wire_record
 from tests.cluster.libraries import Message
 
 WORK_S = 25  # of a producer; the machine dies in its first seconds
@@ -50,8 +50,7 @@ class Consuming:
     def __init__(self, scene, client, **how):
         self._scene = scene
         self._group = scene.new_id(GROUP)
-        self._member = client.members[self._group] = Member(self._group)
-        client.call("tail", member=self._group, topic=FEED, bootstrap=scene.address, committed=False, **how)
+        self._member = client.tail(self._group, FEED, scene.address, committed=False, **how)
         self._generation = None
 
     def is_running(self):

@@ -17,7 +17,7 @@ class OldConfluentProgram(ConfluentProgram):
             raise Unsupported("this version has only the classic protocol")
         super().join(member, **how)
 
-    def set_config(self, type, name, key, value):  # noqa: A002
+    def set_config(self, type, name, key, value):  # noqa: A002 (the driver passes it as `type`)
         """Use AlterConfigs, which replaces all settings of the resource."""
         if type == "group":
             raise Unsupported("this version has no settings of groups")

@@ -41,6 +41,5 @@ def java_reader(bootstrap: str, topic: str, partitions: int) -> Iterator[JavaRea
     """Read all partitions within the block, without a group. Raises LackingError if there is no Java."""
     command = CLIENTS["java"](Access(bootstrap))
     with tempfile.TemporaryDirectory() as logs, closing(Client("java", command, Path(logs) / "java.log")) as client:
-        member = client.members["reader"] = Member("reader")
-        client.call("tail", member=member.name, topic=topic, partitions=partitions, bootstrap=bootstrap, committed=False)
+        member = client.tail("reader", topic, bootstrap, partitions=partitions, committed=False)
         yield JavaReader(member)
