@@ -1,8 +1,9 @@
 """Groups of all types, and the committed offsets of consumer groups: `Admin.groups`."""
 
 import struct
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
+from functools import partial
 from typing import NamedTuple
 
 from quorumlog.wire.codec import Struct
@@ -122,30 +123,38 @@ class Groups:
 
         def send(node: Node, ids: list[str]) -> dict[str, Group | AdminError | None]:
             outcomes: dict[str, Group | AdminError | None] = {}
-            if self._transport.version_of(ApiKey.CONSUMER_GROUP_DESCRIBE, node=node) is not None:
-                for entry in self._transport.send(ApiKey.CONSUMER_GROUP_DESCRIBE, {"group_ids": ids}, node=node).groups:
-                    if entry.error_code not in NOT_OF_NEW_PROTOCOL:
-                        outcomes[entry.group_id] = _error(entry) or _consumer_group(entry, node)
-            if rest := [group for group in ids if group not in outcomes]:
-                body = {"groups": rest, "include_authorized_operations": False}
-                for entry in self._transport.send(ApiKey.DESCRIBE_GROUPS, body, node=node).groups:
-                    is_gone = entry.error_code == ErrorCode.group_id_not_found or (
-                        not entry.error_code and entry.group_state == "Dead"
-                    )
-                    outcomes[entry.group_id] = None if is_gone else _error(entry) or _classic_group(entry, node)
-            rest = [group for group in ids if outcomes.get(group) is None]
-            if rest and self._transport.version_of(ApiKey.SHARE_GROUP_DESCRIBE, node=node) is not None:
-                for entry in self._transport.send(ApiKey.SHARE_GROUP_DESCRIBE, {"group_ids": rest}, node=node).groups:
-                    if entry.error_code not in NOT_OF_NEW_PROTOCOL:
-                        outcomes[entry.group_id] = _error(entry) or _consumer_group(entry, node, SHARE)
-            rest = [group for group in ids if outcomes.get(group) is None]
-            if rest and self._transport.version_of(ApiKey.STREAMS_GROUP_DESCRIBE, node=node) is not None:
-                for entry in self._transport.send(ApiKey.STREAMS_GROUP_DESCRIBE, {"group_ids": rest}, node=node).groups:
-                    if entry.error_code not in NOT_OF_NEW_PROTOCOL:
-                        outcomes[entry.group_id] = _error(entry) or _streams_group(entry, node, self._transport)
+            for describe in (
+                partial(self._describe_with, ApiKey.CONSUMER_GROUP_DESCRIBE, _consumer_group),
+                self._describe_classic,
+                partial(self._describe_with, ApiKey.SHARE_GROUP_DESCRIBE, partial(_consumer_group, kind=SHARE)),
+                partial(self._describe_with, ApiKey.STREAMS_GROUP_DESCRIBE, partial(_streams_group, transport=self._transport)),
+            ):
+                if rest := [group for group in ids if outcomes.get(group) is None]:
+                    outcomes.update(describe(node, rest))
             return outcomes
 
         return self._transport.scatter(groups, send, self._transport.coordinators)
+
+    def _describe_with(
+        self, api: ApiKey, convert: Callable[[Struct, Node], Group], node: Node, ids: list[str]
+    ) -> dict[str, Group | AdminError | None]:
+        """Describe the groups that have the type of this API, and leave out the others."""
+        if self._transport.version_of(api, node=node) is None:
+            return {}
+        return {
+            entry.group_id: _error(entry) or convert(entry, node)
+            for entry in self._transport.send(api, {"group_ids": ids}, node=node).groups
+            if entry.error_code not in NOT_OF_NEW_PROTOCOL
+        }
+
+    def _describe_classic(self, node: Node, ids: list[str]) -> dict[str, Group | AdminError | None]:
+        """Describe the groups of the classic protocol. The result has None for the others."""
+        outcomes: dict[str, Group | AdminError | None] = {}
+        body = {"groups": ids, "include_authorized_operations": False}
+        for entry in self._transport.send(ApiKey.DESCRIBE_GROUPS, body, node=node).groups:
+            is_gone = entry.error_code == ErrorCode.group_id_not_found or (not entry.error_code and entry.group_state == "Dead")
+            outcomes[entry.group_id] = None if is_gone else _error(entry) or _classic_group(entry, node)
+        return outcomes
 
     def require_idle(self, group: str) -> bool:
         """Check that a group has no members, and return whether it exists. Raises AdminError if it has members."""
