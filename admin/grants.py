@@ -15,7 +15,7 @@ ROLES: Mapping[str, Mapping[ResourceType, Operation]] = {  # READ and WRITE incl
     "producer": {ResourceType.TOPIC: Operation.WRITE, ResourceType.TRANSACTIONAL_ID: Operation.WRITE},
     "consumer": {ResourceType.TOPIC: Operation.READ, ResourceType.GROUP: Operation.READ},
 }
-NOT_ENFORCED = "the cluster does not enforce ACLs. For that, each node needs a listener that authenticates, or authorization=acl"
+NOT_ENFORCED = "the cluster does not enforce ACLs. For that, each node needs a listener that authenticates, and super_users"
 
 
 def principal(text: str) -> str:

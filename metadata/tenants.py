@@ -83,7 +83,8 @@ def on_tenant_settings(draft: Draft, before: Image, name: str) -> None:
 def _check_new(draft: Draft, tenant: TenantConfig, other_count: int) -> None:
     TENANTS.check_level(draft.image)
     if not draft.config.broker_defaults.get("authorizer.class.name"):
-        raise _invalid(tenant, "the nodes check no permissions, so nothing would separate tenants: set authorization=acl")
+        remedy = "set authorization=acl, and name the administrators in super_users"
+        raise _invalid(tenant, f"the nodes check no permissions, so nothing would separate tenants: {remedy}")
     if not NAME.fullmatch(tenant.name):
         raise _invalid(tenant, "a name has 1 to 100 of a-z A-Z 0-9 . _ -, and begins with a letter or digit")
     if not tenant.prefix:

@@ -46,7 +46,7 @@ export function WithAuthorizer({ from, children }) {
 }
 
 const OF_KAFKA = "To use ACLs, set `authorizer.class.name` on each broker and controller.";
-const OF_NODES = "Nodes enforce them if a listener authenticates, or with `authorization=acl`.";
+const OF_NODES = "To enforce them, give each node a listener that authenticates, and `super_users`.";
 
 const Ignored = ({ title, advice }) => html`
   <${Notice} tone="warn" title=${title}>Every client may do everything. <${Sentence}>${advice}<//><//>
