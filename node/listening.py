@@ -33,7 +33,7 @@ def listening_socket(name: str, address: Address) -> socket.socket:
     """Create a TCP socket that is bound to `address`. Raises a ConfigError that names the setting `name`."""
     with explaining_bind_errors(name, address):
         family, _, _, _, socket_address = socket.getaddrinfo(address.host, address.port, type=socket.SOCK_STREAM)[0]
-        bound = socket.socket(family, socket.SOCK_STREAM)
+        bound = socket.socket(family, socket.SOCK_STREAM, socket.IPPROTO_TCP)  # asyncio sets TCP_NODELAY only with this protocol
         try:
             bound.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)  # connections of the previous process may still exist
             bound.bind(socket_address)

@@ -108,7 +108,9 @@ def _renewal(name: str, certificate_file: str, key_file: str | None) -> Callable
 
 def _listen(name: str, host: str, port: int) -> socket.socket:
     try:
-        return socket.create_server((host, port), family=socket.AF_INET6 if ":" in host else socket.AF_INET)
+        listener = socket.create_server((host, port), family=socket.AF_INET6 if ":" in host else socket.AF_INET)
     except OSError as error:
         reason = (error.strerror or str(error)).partition(" (")[0].lower()
         raise InvalidInput(f"the {name} cannot listen on {join_address(host, port)}: {reason}") from error
+    listener.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)  # connections inherit it; only uvloop would set it on them
+    return listener
