@@ -7,6 +7,7 @@ the quorum that are split over several messages, followers behind a thousand ent
 even they hardly do, a unit test creates the situation. On the other bugs (`--judge`) they show which need a whole cluster.
 """
 
+import gc
 import io
 import signal
 from collections.abc import Callable, Iterator
@@ -112,6 +113,7 @@ class Stuck(KeyboardInterrupt):
 
 def run_planted(judge: str, mutant: str | None, case: Case, seconds_max: float) -> str | None:
     """What the judge finds with the mutant planted, or without any. Raises Moved if it cannot be planted."""
+    gc.unfreeze()  # a world freezes itself when it starts; otherwise the process would keep all earlier ones
     with find(mutant).planted() if mutant else nullcontext(), _at_most(seconds_max):
         try:
             return JUDGES[judge](case)
