@@ -38,7 +38,7 @@ CONTROLLER: tuple[Mutant, ...] = (
     Mutant(
         name="keeps-a-lost-disk-in-sync",
         breaks="A broker that comes back with another disk leaves every ISR before it may serve.",
-        needs="A disk wiped and replaced under a broker that is in sync (the storage id is another one), and its quick return.",
+        needs="A disk wiped and replaced under a broker that stays eligible while it is away.",
         edits=(
             edit(
                 f"{ELECTIONS}:remove_from_isrs_and_elrs",
@@ -46,6 +46,7 @@ CONTROLLER: tuple[Mutant, ...] = (
             ),
         ),
         seeds=500,
+        judge="wiped-disks",
     ),
     Mutant(
         name="restarted-leader-goes-on",

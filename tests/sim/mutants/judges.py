@@ -19,6 +19,7 @@ from typing import Any, NoReturn
 
 import pytest
 
+from tests.sim.plan import WIPE
 from tests.sim.run import DRAWINGS, draw_plan, run_seed
 
 from .catalogue import find
@@ -32,6 +33,11 @@ Judge = Callable[[Any], str | None]
 def simulated(workload: str, seed: int) -> str | None:
     """The whole cluster."""
     return run_seed(seed, workload).failure
+
+
+def wiped_disks(seed: int) -> str | None:
+    """The whole cluster. Only one plan in ten wipes a disk, and the others are not run."""
+    return simulated("records", seed) if any(fault.kind == WIPE for fault in draw_plan(seed).faults) else None
 
 
 def balance(seed: int) -> str | None:
@@ -96,6 +102,7 @@ def unit(test: str) -> str | None:
 
 JUDGES: dict[str, Judge] = {
     **{"sim" if workload == "records" else workload: partial(simulated, workload) for workload in DRAWINGS},
+    "wiped-disks": wiped_disks,
     "balance": balance,
     "schemas": schemas,
     "levels": levels,
