@@ -60,6 +60,18 @@ DEDUP: tuple[Mutant, ...] = (
         judge="dedup",
     ),
     Mutant(
+        name="forgets-ids-in-recovery",
+        breaks="A replica that was scanned after a crash knows the event ids below its snapshot.",
+        needs="A crash, and a scan that begins before the snapshot.",
+        edits=(
+            edit(
+                "quorumlog.partitions.log.recovery:_Recovery._scan",
+                ("max(entry.offset, snapshot_offset), max(", "entry.offset, max("),
+            ),
+        ),
+        judge="unit",
+    ),
+    Mutant(
         name="shares-ids-between-scopes",
         breaks="Events with the same id and different scopes are both stored.",
         needs="Two scopes that send the same id to one partition.",

@@ -129,8 +129,8 @@ TRANSACTIONS: tuple[Mutant, ...] = (
         needs="A crash behind a snapshot of the producers.",
         edits=(
             edit(
-                "quorumlog.partitions.log.recovery:_Recovery._scan",
-                ("max(entry.offset, snapshot_offset), max(", "entry.offset, max("),
+                "quorumlog.partitions.producers.history:ProducerHistory.forget_from",
+                ("max(cut.replayed_from, cut.epochs_from)", "cut.offset"),
             ),
         ),
         judge="unit",

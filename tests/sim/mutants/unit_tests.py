@@ -188,6 +188,9 @@ UNIT_TESTS = {
     "forgets-aborts-in-recovery": (
         "partitions/producers/test_transactions.py::test_an_abort_before_the_snapshot_survives_a_scan_that_begins_earlier"
     ),
+    "forgets-ids-in-recovery": (
+        "partitions/dedup/test_dedup.py::test_a_crash_before_any_step_leaves_the_ids_of_the_log_and_no_others[True]"
+    ),
     "keeps-cut-chunks": "partitions/dedup/test_dedup.py::test_an_id_goes_with_its_record_and_none_below_the_cut_does",
     "purges-later-records": "node/features/shares/test_scripts.py::test_script[purge]",
     "loads-without-the-locks": (
