@@ -121,6 +121,7 @@ class Stuck(KeyboardInterrupt):
 def run_planted(judge: str, mutant: str | None, case: Case, seconds_max: float) -> str | None:
     """What the judge finds with the mutant planted, or without any. Raises Moved if it cannot be planted."""
     gc.unfreeze()  # a world freezes itself when it starts; otherwise the process would keep all earlier ones
+    gc.collect()  # now, so that their finalizers cannot disturb the case
     with find(mutant).planted() if mutant else nullcontext(), _at_most(seconds_max):
         try:
             return JUDGES[judge](case)
