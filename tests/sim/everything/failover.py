@@ -28,11 +28,12 @@ SETTINGS = {
     "authorization": "acl",
     "super_users": "User:ANONYMOUS",
 }
+SLOW_SYNC_S = (0.002, 0.04)  # the markers of one transaction then commit so far apart that a cut could fall between them
 LATE_S = 40.0  # longer than a mirror withholds anything from a source that works
 
 
 def draw_failover_plan(seed: int) -> Plan:
-    """Consecutive seeds take turns: faults at the standby, none, and faults at the primary."""
+    """Consecutive seeds take turns: faults at the standby, none, and faults at the primary, whose disks are slow in even seeds."""
     rng = random.Random(f"{seed} plan with failover")
     lasts_s = round(rng.uniform(0.7, 1.3) if seed % 3 == 1 else rng.uniform(2.0, 4.0), 4)
     options, idle = Options(settings=SETTINGS), WorkloadPlan((), (), ())
@@ -40,7 +41,8 @@ def draw_failover_plan(seed: int) -> Plan:
     of_primary = _draw_some(rng, ALONE, lasts_s) if seed % 3 == 2 else ()
     standby = Plan(-1 - seed, options, _by_time(of_standby), lasts_s, idle)
     everything = EverythingPlan((), GroupsPlan((), ()), (), DRILL, standby, lasts_s)
-    return replace(standby, seed=seed, faults=_by_time(of_primary), everything=everything)
+    primary_options = options if seed % 2 else replace(options, sync_s=SLOW_SYNC_S)
+    return replace(standby, seed=seed, options=primary_options, faults=_by_time(of_primary), everything=everything)
 
 
 class FailoverWorld(EverythingWorld):

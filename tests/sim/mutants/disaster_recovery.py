@@ -133,7 +133,7 @@ DISASTER_RECOVERY: tuple[Mutant, ...] = (
     Mutant(
         name="cuts-without-a-pause",
         breaks="No marker is written while the nodes read a cut.",
-        needs="A commit during the last cut before a failover.",
+        needs="A commit on slow disks during the last cut before a failover.",
         edits=(edit("quorumlog.node.coordination.marker_tasks:MarkerTasks.pause", ("if self._started_at:", "if False:")),),
         seeds=24,
         judge="failover",
