@@ -33,7 +33,7 @@ LATE_S = 40.0  # longer than a mirror withholds anything from a source that work
 
 
 def draw_failover_plan(seed: int) -> Plan:
-    """Consecutive seeds take turns: faults at the standby, none, and faults at the primary, whose disks are slow in even seeds."""
+    """Consecutive seeds take turns: faults at the standby, none, and faults at the primary. Even seeds give it slow disks."""
     rng = random.Random(f"{seed} plan with failover")
     lasts_s = round(rng.uniform(0.7, 1.3) if seed % 3 == 1 else rng.uniform(2.0, 4.0), 4)
     options, idle = Options(settings=SETTINGS), WorkloadPlan((), (), ())
