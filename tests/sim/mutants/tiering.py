@@ -50,7 +50,7 @@ TIERING: tuple[Mutant, ...] = (
             ("sum(size for _, size, _ in local)", "sum(one.size for one in segments)"),
         ),
     ),
-    _in_cluster(
+    _in_unit_test(
         "counts-failed-copies",
         "Retention counts only recorded objects (KAFKA-17062).",
         "A limit of size, and uploads that fail.",
@@ -76,7 +76,6 @@ TIERING: tuple[Mutant, ...] = (
                 "(manifest and replace(manifest, paged_size=manifest.paged_size + getattr(self, 'vain', 0)), limit=",
             ),
         ),
-        seeds=40,
     ),
     _in_cluster(
         "sweeps-earlier-epochs",

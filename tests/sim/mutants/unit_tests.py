@@ -191,6 +191,7 @@ UNIT_TESTS = {
     "forgets-ids-in-recovery": (
         "partitions/dedup/test_dedup.py::test_a_crash_before_any_step_leaves_the_ids_of_the_log_and_no_others[True]"
     ),
+    "counts-failed-copies": "node/features/tiering/test_uploads.py::test_failed_uploads_do_not_count_towards_the_limit_of_size",
     "keeps-cut-chunks": "partitions/dedup/test_dedup.py::test_an_id_goes_with_its_record_and_none_below_the_cut_does",
     "purges-later-records": "node/features/shares/test_scripts.py::test_script[purge]",
     "loads-without-the-locks": (

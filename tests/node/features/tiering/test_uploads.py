@@ -257,6 +257,24 @@ async def test_a_leader_finds_the_manifest_whose_record_the_metadata_has_lost() 
 
 
 @on_virtual_time
+async def test_failed_uploads_do_not_count_towards_the_limit_of_size() -> None:
+    stage = TieringHarness()
+    partition = await stage.topic()
+    stage.fill(partition, 30)
+    await stage.settle()
+    stage.objects.faults = ObjectFaults(failing=1)
+    stage.fill(partition, 30)
+    await stage.settle()
+    assert stage.tiering.state == "failing"
+    stage.objects.faults = ObjectFaults()
+    await stage.settle()
+    data = await stage.read_all(partition)
+    stage.decide(alteration("orders", {"retention.bytes": str(len(data))}))
+    await stage.settle()
+    assert (stage.tiering.state, partition.log_start_offset, await stage.read_all(partition)) == ("ok", 0, data)
+
+
+@on_virtual_time
 async def test_the_limit_of_size_frees_the_disk_of_a_new_leader_without_its_store() -> None:
     stage = TieringHarness()
     partition = await stage.topic(configs=TIERED | {"retention.bytes": "10000"})
