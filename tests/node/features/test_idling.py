@@ -28,7 +28,8 @@ async def idle_calls(partitions, settings):
         await asyncio.sleep(65)
         with cProfile.Profile(subcalls=False, builtins=False) as profile:
             await asyncio.sleep(10)
-    return Counter({entry.code: entry.callcount for entry in profile.getstats()})
+    # Python 3.14 ignores `builtins=False` here, and lists the built-in functions by name.
+    return Counter({entry.code: entry.callcount for entry in profile.getstats() if not isinstance(entry.code, str)})
 
 
 @pytest.mark.parametrize(
