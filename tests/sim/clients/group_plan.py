@@ -163,6 +163,8 @@ def draw_growing(rng: random.Random, nodes: int, lasts_s: float) -> WorkloadPlan
     for at in sorted(_time(rng, lasts_s) for _ in range(rng.randint(1, 2))):
         counts[at] = max(counts.values()) * rng.choice((2, 2, 3))
         ops.append(Op(at, 3, "grow-in-order", topic.name, count=counts[at], value=str(rng.choice((0.0, 0.2, 1.5)))))
+    if len(ops) == 2 and rng.random() < 0.5:
+        del counts[ops[0].at]  # the producers miss the first growth, so its partitions are empty when they become parents
     for number in range(int(2 * lasts_s * SENDS_PER_S)):
         send = _draw_send(rng, number, (topic,), lasts_s)
         ops.append(replace(send, partition=rng.randrange(max(count for at, count in counts.items() if at <= send.at))))
