@@ -86,7 +86,7 @@ def measure(contestant: Contestant, bench: Bench) -> Iterator[Figure]:
 def measure_dead_machine(contestant: Contestant, bench: Bench) -> Iterator[Figure]:
     """All packets to and from a leader are dropped, so no connection to it is closed."""
     if contestant.networked is None:
-        bench.say("no cable is pulled: this machine makes no network namespaces (that needs root)")
+        bench.say("a dead machine is not measured: its network namespaces need root, and the programs ip and iptables")
         return
     with contestant.networked() as apart:
         for case, timeouts in {CABLE: {}, CABLE_IMPATIENT: IMPATIENT}.items():
