@@ -34,7 +34,14 @@ class Logins:
         self.running = {NOWHERE}  # the addresses of the nodes that respond
         self.count = 0
         self.meanwhile: Callable[[], None] = lambda: None  # runs during each login
-        monkeypatch.setattr(Transport, "contact", lambda transport: self._user_of(transport.servers))
+        real_contact = Transport.contact
+
+        def contact(transport: Transport) -> object:
+            """Leave the clients of other clusters alone: a thread of an earlier test may still be retrying."""
+            is_ours = NOWHERE in transport.servers.addresses.split(",")
+            return self._user_of(transport.servers) if is_ours else real_contact(transport)
+
+        monkeypatch.setattr(Transport, "contact", contact)
         monkeypatch.setattr(callers, "user_of", lambda admin: admin.transport.contact())
 
     def _user_of(self, servers: Servers) -> str:

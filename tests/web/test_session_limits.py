@@ -5,7 +5,7 @@ from http.cookies import SimpleCookie
 import pytest
 from starlette.requests import HTTPConnection
 
-from quorumlog.admin import Servers, Unavailable
+from quorumlog.admin import Admin, AdminError, Servers, Unavailable
 from quorumlog.web.console import ConsoleSettings, viewers
 from quorumlog.web.console.viewers import IDLE_S, LIFETIME_S, SESSIONS_OF_USER_MAX, VERIFIED_S, Viewers
 from quorumlog.web.login import LOGINS_AT_ONCE_MAX
@@ -21,6 +21,12 @@ def logins(monkeypatch):
 @pytest.fixture
 def console(logins):
     return Viewers(ConsoleSettings(WITH_LOGINS))
+
+
+def test_the_fake_logins_ignore_a_client_of_another_cluster(logins):
+    with Admin(Servers("no address")) as admin, pytest.raises(AdminError):
+        admin.transport.contact()
+    assert logins.count == 0
 
 
 def test_a_session_belongs_to_the_person_who_logged_in(console):
