@@ -23,11 +23,17 @@ class CommittedBatches:
     headers: dict[bytes, BatchHeader] = field(default_factory=dict)  # by the bytes of the batch
     kept: set[bytes] = field(default_factory=set)  # those with a durable copy on a reachable disk
     forgotten: set[bytes] = field(default_factory=set)  # those that a disk has lost by going back in time
+    damaged: dict[int, set[bytes]] = field(default_factory=dict)  # those that the simulator has damaged on the disk of each node
     # What the disk of each node had at its crash. Until the next process opens the log, only its journal may have some of it.
     at_crash: dict[int, set[bytes]] = field(default_factory=dict)
 
     def among(self, stored: bytes) -> set[bytes]:
         return {batch for batch in self.headers if batch in stored}
+
+    def note_damage(self, node_id: int, batches: set[bytes]) -> None:
+        self.damaged.setdefault(node_id, set()).update(batches)
+        if node_id in self.at_crash:
+            self.at_crash[node_id] -= batches
 
     def describe(self, batches: Iterable[bytes]) -> str:
         headers = sorted((self.headers[batch] for batch in batches), key=lambda header: (header.base_offset, header.crc))
@@ -92,14 +98,12 @@ class LastCopyStays(Invariant):
         }
         yield
         for tp, committed in self.partitions.items():
-            for node_id in committed.at_crash.keys() & self.reachable.keys():
-                disk = self.reachable[node_id].disk
-                if disk is disks[node_id]:
-                    committed.at_crash[node_id] -= present[node_id, tp] - committed.among(present_bytes(disk, committed.log_name))
-                else:
-                    had, committed.at_crash[node_id] = committed.at_crash[node_id], self._durable_on(node_id, committed, LOGS)
-                    committed.forgotten |= had - committed.at_crash[node_id]
-                    committed.at_crash[node_id] |= self.set_aside_by(node_id, committed)
+            for node_id, machine in self.reachable.items():
+                if machine.disk is disks[node_id]:
+                    still_present = committed.among(present_bytes(machine.disk, committed.log_name))
+                    committed.note_damage(node_id, present[node_id, tp] - still_present)
+                elif node_id in committed.at_crash:
+                    self._note_older_disk(node_id, committed)
             committed.kept = self._held(committed)
 
     def in_logs(self, committed: CommittedBatches) -> set[bytes]:
@@ -108,6 +112,13 @@ class LastCopyStays(Invariant):
 
     def set_aside_by(self, node_id: int, committed: CommittedBatches) -> set[bytes]:
         return self._durable_on(node_id, committed, STRAY)
+
+    def _note_older_disk(self, node_id: int, committed: CommittedBatches) -> None:
+        """Record what a stopped node forgets when its disk goes back in time. No trace of a damaged batch remains either."""
+        had = committed.at_crash[node_id] | committed.damaged.pop(node_id, set())
+        in_older_log = self._durable_on(node_id, committed, LOGS)
+        committed.forgotten |= had - in_older_log
+        committed.at_crash[node_id] = in_older_log | self.set_aside_by(node_id, committed)
 
     def _note_commits(self, committed: CommittedBatches, leader: Copy) -> None:
         """Record the batches that the leader's high watermark has passed. Batches without records stand for lost ones."""
