@@ -11,11 +11,13 @@ from tests.sim.blocking import blocking
 
 from .disks import batches_in, segment_paths
 from .drawing import TOPIC
+from .last_copies import CommittedBatches
 
 if TYPE_CHECKING:
     from .world import OutageWorld
 
 GIVEN_UP_WITHIN_S = 5.0
+LEADER_EPOCH_MAX = 2**31 - 1
 
 
 class Remedies:
@@ -63,18 +65,27 @@ class Remedies:
         last_copies = self._world.last_copies
         committed = last_copies.partitions[TopicPartition(records.topic, records.partition)]
         in_logs = last_copies.in_logs(committed)
-        # Leader epochs never fall within a log, so a batch of an older epoch than those before the range is of another history.
-        disk = last_copies.reachable[records.node].disk
-        epochs_before = [
-            located.header.leader_epoch
-            for path in segment_paths(disk, committed.log_name)
-            for located in batches_in(disk, path)
-            if located.header.next_offset <= records.start_offset and located.data not in last_copies.forged
-        ]
-        epoch_min = max(epochs_before, default=0)
-        headers = {batch: header for batch, header in committed.headers.items() if header.leader_epoch >= epoch_min}
+        epoch_min, epoch_max = self._epochs_around(records, committed)
+        headers = {batch: header for batch, header in committed.headers.items() if epoch_min <= header.leader_epoch <= epoch_max}
         for offset in range(records.start_offset, records.end_offset):
             batches = {batch for batch, header in headers.items() if header.base_offset <= offset < header.next_offset}
             if not batches or not batches <= in_logs:
                 return True
         return False
+
+    def _epochs_around(self, records: CorruptRecords, committed: CommittedBatches) -> tuple[int, int]:
+        """Return the leader epochs of the valid batches before and after a corrupt range.
+
+        Leader epochs never fall within a log, so a batch whose epoch is not between them belongs to another history.
+        """
+        last_copies = self._world.last_copies
+        disk = last_copies.reachable[records.node].disk
+        headers = [
+            located.header
+            for path in segment_paths(disk, committed.log_name)
+            for located in batches_in(disk, path)
+            if located.data not in last_copies.forged
+        ]
+        epochs_before = [header.leader_epoch for header in headers if header.next_offset <= records.start_offset]
+        epochs_after = [header.leader_epoch for header in headers if header.base_offset >= records.end_offset]
+        return max(epochs_before, default=0), min(epochs_after, default=LEADER_EPOCH_MAX)
