@@ -141,7 +141,7 @@ class CutFollower:
             for offset in offsets
             if offset.topic in image.mirrored and state_of(image, self._mirror, offset.topic) != ENDED
         ]
-        return shard.copy_offsets(group_id, mirrored, waiter, self._clock.wall_ms())
+        return shard.copy_offsets(group_id, mirrored, waiter, self._parts.leading.agreed_clock.stamp_ms())
 
 
 def encode_ends(ends: Mapping[TopicPartition, Offset]) -> list[pb.NamedEnd]:

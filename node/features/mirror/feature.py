@@ -227,7 +227,7 @@ class Mirrors(NodeFeature):
         return partition.mirror if partition.tp.topic in self._cluster.image.mirrored else None
 
     def _begin(self, partition: Partition) -> LedCopy:
-        led_copy = LedCopy(partition, self._cluster.image, self._clock, self._on_committed)
+        led_copy = LedCopy(partition, self._cluster.image, self._parts.leading.agreed_clock, self._on_committed)
         if led_copy.mirror in self._cuts and self._cuts[led_copy.mirror].is_withholding:
             led_copy.copy.withheld.cut = 0
         return led_copy

@@ -90,7 +90,10 @@ class LedCopy(PartitionTask):
     """
 
     def __init__(self, partition: Partition, image: Image, clock: Clock, on_committed: Callable[[str], None]) -> None:
-        """Create the state from the partition and the metadata. `on_committed` gets the mirror's name at each commit."""
+        """Create the state from the partition and the metadata. `on_committed` gets the mirror's name at each commit.
+
+        The `clock` must be the one that appends use, because they measure the copy's lag from its readings.
+        """
         mirrored = image.mirrored[partition.tp.topic]
         self.partition = partition
         self.leader_epoch = partition.leader_epoch

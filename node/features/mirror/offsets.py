@@ -171,7 +171,7 @@ class PositionCopier(ABC):
                 raise ClusterError(error.code, error.message)
         elif copied:
             outcome = await now.parts.groups.submit(
-                group_id, partial(self._store, group_id, copied, now.parts.host.clock.wall_ms())
+                group_id, partial(self._store, group_id, copied, now.parts.leading.agreed_clock.stamp_ms())
             )
             if isinstance(outcome, ClusterError):
                 raise outcome
