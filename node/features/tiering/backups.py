@@ -49,6 +49,7 @@ from quorumlog.wire.batches import iterate_headers
 from quorumlog.wire.errors import ClusterError
 from quorumlog.wire.ids import Offset
 
+from ...clocks.stopwatch import Stopwatch
 from ...leading.scan import ScanMode, SlowRead
 from ...tasks import wait_at_most
 from ..feature import NodeParts
@@ -82,6 +83,7 @@ class Backups:
         self._cluster = leading.cluster
         self._replicas = leading.replicas
         self._clock = leading.clock
+        self._agreed_clock = leading.agreed_clock  # compaction expires tombstones by it
         self._is_controller = parts.is_controller
         self._interval_s = max(parts.config.remote_upload_interval_ms / 1000, INTERVAL_MIN_S)
         self._sequences = count()
@@ -242,17 +244,19 @@ class Backups:
             led.queue.has_urgent |= partition.damage is None
             return
         last_commit = LastCommit(await self._previous(led), has_delays=partition.config.quorumlog_delay_enable)
+        since_current = Stopwatch(self._agreed_clock)
         if saved is None or led.is_damaged or self._is_outdated(saved, partition):
             saved = self._empty_backup(partition)
         elif (saved.backup.start_offset, saved.backup.end_offset) == (partition.log_start_offset, partition.high_watermark):
-            led.saved = replace(saved, backup=replace(saved.backup, written_ms=self._clock.wall_ms()))
+            backup = replace(saved.backup, written_ms=self._clock.wall_ms())
+            led.saved = replace(saved, backup=backup, since_current=since_current)
             return
         backup = await self._extended(saved, led, last_commit)
         key = self._key(led, LIST)
         await self._bucket.store.put_verified(str(key), backup.encode())
         kept = {*backup.event_ids, *(saved_piece.key for saved_piece in backup.pieces)}
         folder = backup_folder(key.topic_id, key.partition)
-        led.saved = replace(saved, backup=backup, list_key=str(key))
+        led.saved = replace(saved, backup=backup, since_current=since_current, list_key=str(key))
         listed = await self._delete(folder, lambda old: old.stamp < key.stamp and str(old) not in kept)
         try:
             for kept_key in sorted(kept - listed):  # the listing may be out of date
@@ -292,25 +296,31 @@ class Backups:
     def _empty_backup(self, partition: Partition) -> LastBackup:
         """Return an empty backup at the start of the log, from which a full backup begins."""
         start = partition.log_start_offset
-        wall_ms = self._clock.wall_ms()
-        backup = PartitionBackup(start, start, wall_ms)
-        compaction = partition.compaction
-        return LastBackup(backup, wall_ms, compaction.last_run_ms, compaction.request_met, self._cluster.image.level)
+        return LastBackup(
+            PartitionBackup(start, start, self._clock.wall_ms()),
+            since_current=Stopwatch(self._agreed_clock),
+            since_begun=Stopwatch(self._agreed_clock),
+            compacted_ms=partition.compaction.last_run_ms,
+            request_met=partition.compaction.request_met,
+            level=self._cluster.image.level,
+        )
 
     def _is_outdated(self, saved: LastBackup, partition: Partition) -> bool:
         """Return whether the backup must be written again from the start of the log, instead of being extended."""
         backup = saved.backup
         if saved.level != self._cluster.image.level:
             return True
-        if backup.end_offset < partition.log_start_offset or self._may_miss_deletions(backup, partition):
+        if backup.end_offset < partition.log_start_offset:
             return True
-        is_old = self._clock.wall_ms() - saved.begun_ms > REWRITE_MS and partition.compaction.last_run_ms != saved.compacted_ms
+        if backup.pieces and self._may_miss_deletions(partition, backup.end_offset, saved.since_current):
+            return True
+        is_old = saved.since_begun.elapsed_ms() > REWRITE_MS and partition.compaction.last_run_ms != saved.compacted_ms
         return is_old or saved.request_met != partition.compaction.request_met or backup.size > 2 * partition.size + SLACK_BYTES
 
-    def _may_miss_deletions(self, backup: PartitionBackup, partition: Partition) -> bool:
-        """Return whether compaction may have removed a tombstone or a marker that belongs to records in the backup."""
-        has_passed = bool(backup.pieces) and partition.compaction.cleaned_to > backup.end_offset
-        return has_passed and self._clock.wall_ms() - backup.written_ms >= partition.config.delete_retention_ms // 2
+    def _may_miss_deletions(self, partition: Partition, saved_to: Offset, since_read: Stopwatch) -> bool:
+        """Return whether compaction may have removed a tombstone or a marker that belongs to records below `saved_to`."""
+        has_passed = partition.compaction.cleaned_to > saved_to
+        return has_passed and since_read.elapsed_ms() >= partition.config.delete_retention_ms // 2
 
     async def _extended(self, saved: LastBackup, led: LedBackup, last_commit: LastCommit) -> PartitionBackup:
         """Upload the committed batches that the saved backup lacks, and return the backup that includes them.
@@ -325,6 +335,7 @@ class Backups:
             offset = max(pieces.pop().base_offset, partition.log_start_offset)
         end = partition.high_watermark
         wall_ms = self._clock.wall_ms()
+        since_first_read = Stopwatch(self._agreed_clock)
         compacted_ms = partition.compaction.last_run_ms
         first_offset = offset
         compacted_to = saved.backup.compacted_to
@@ -335,7 +346,7 @@ class Backups:
             if not buffers:
                 break
             is_compacted_since = partition.compaction.last_run_ms != compacted_ms
-            if is_compacted_since and self._may_miss_deletions(PartitionBackup(0, offset, wall_ms, tuple(pieces)), partition):
+            if is_compacted_since and pieces and self._may_miss_deletions(partition, offset, since_first_read):
                 raise ObjectStoreError(f"the backup of {partition.tp} takes longer than half of its delete.retention.ms")
             if offset < (touched_to := min(partition.compaction.touched_to, partition.high_watermark)):
                 end = max(end, touched_to)

@@ -7,6 +7,7 @@ from quorumlog.partitions.partition import Partition
 from quorumlog.partitions.remote.backup import PartitionBackup
 from quorumlog.wire.ids import Offset
 
+from ...clocks.stopwatch import Stopwatch
 from ...leading.partition_tasks import PartitionTask
 from .backlog import UploadBacklog, unsaved_bytes
 
@@ -16,7 +17,8 @@ class LastBackup:
     """The last backup that a leader has written of a partition, with the facts that decide when it is outdated."""
 
     backup: PartitionBackup
-    begun_ms: int  # when its first piece was read
+    since_current: Stopwatch  # started when it last had all committed records
+    since_begun: Stopwatch  # started when its first piece was read
     compacted_ms: int  # the log's last compaction before that
     # The last completed compaction request. An operator who makes one wants the old records gone from the bucket, too.
     request_met: int

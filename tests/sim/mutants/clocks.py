@@ -35,4 +35,11 @@ CLOCKS: tuple[Mutant, ...] = (
         edits=(edit(f"{AGREEMENT}.judge", ("if self._is_unanswered(now):", "if False:")),),
         judge="unit",
     ),
+    Mutant(
+        name="ages-a-backup-by-the-wall-clock",
+        breaks="A restore brings no deleted key back.",
+        needs="A clock that is set back, and a tombstone that expires before the next upload.",
+        edits=(edit("quorumlog.node.clocks.stopwatch:Stopwatch.elapsed_ms", ("self._clock.now() - self._started_at", "0")),),
+        judge="unit",
+    ),
 )

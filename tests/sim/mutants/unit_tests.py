@@ -29,6 +29,9 @@ UNIT_TESTS = {
     ),
     "appends-by-a-jumped-clock": "node/clocks/test_wrong_clock.py::test_a_jump_counts_at_once_for_retention_and_for_duplicates",
     "waits-for-clocks-for-ever": "node/clocks/test_wrong_clock.py::test_retention_resumes_while_the_other_nodes_are_down",
+    "ages-a-backup-by-the-wall-clock": (
+        "node/recovery/test_wrong_clock.py::test_a_tombstone_that_expires_between_two_uploads_deletes_its_key"
+    ),
     "leaves-the-isr-alone-after-an-outage": (
         "metadata/test_outage.py::test_restarted_brokers_stay_eligible_if_the_last_one_is_silent[2]"
     ),
