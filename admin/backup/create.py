@@ -414,8 +414,9 @@ class Creation:
         # that the key was deleted. Half of the time is left for this run to read the topic.
         limits_ms = [int(each["delete.retention.ms"]) for each in (old_values, values) if "compact" in each["cleanup.policy"]]
         tombstones_ms = min(limits_ms, default=None)
-        replaces = old is not None and old.records > 0 and tombstones_ms is not None and old.read_ms + tombstones_ms // 2 < now_ms
         topic = old or TopicCopy(name, topic_id, read_ms=now_ms)
+        age_ms = abs(now_ms - topic.read_ms)  # a run whose clock was far ahead can be of any age
+        replaces = topic.records > 0 and tombstones_ms is not None and age_ms > tombstones_ms // 2
         if replaces:
             self._missing_spans(topic)  # the new copy must continue the old one
             topic = generations.successor(topic)
@@ -468,7 +469,7 @@ class Creation:
         has_gaps = has_skipped or topic.records - records_before < work.offsets
         now_ms = round(1000 * time.time())
         doubt = Omission("deleted keys", f"{topic.name}: {MISSED_TOMBSTONES}")
-        if has_gaps and topic.records and work.tombstones_ms is not None and since_ms + work.tombstones_ms < now_ms:
+        if has_gaps and topic.records and work.tombstones_ms is not None and abs(now_ms - since_ms) > work.tombstones_ms:
             if records_before and topic.name not in self._copied_again:
                 writer.save()
                 self._copied_again.add(topic.name)

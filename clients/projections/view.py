@@ -324,10 +324,11 @@ def store(entries: Entries, changes: list[Change], positions: Mapping[int, Store
 def is_outdated(entries: Entries, info: TopicInfo) -> bool:
     """Return whether a view must be rebuilt: the topic was recreated, or compaction may have removed unread tombstones.
 
-    A tombstone stays for `delete.retention.ms` after it was written, and reading takes time, too.
+    A tombstone stays for `delete.retention.ms` after it was written, and reading takes time, too. After the clock was set
+    back, the entries can be of any age.
     """
     is_other = "" not in (entries.topic_id, info.topic_id) and entries.topic_id != info.topic_id
-    return is_other or now_ms() - entries.complete_ms > info.delete_retention_ms / 2
+    return is_other or abs(now_ms() - entries.complete_ms) > info.delete_retention_ms / 2
 
 
 def is_transient(error: KafkaError) -> bool:

@@ -188,6 +188,26 @@ def test_a_compacted_topic_keeps_its_earlier_values(cluster: Cluster, admin: Adm
     assert restored("part", f"--until {first} --allow-loss") == "b1"
 
 
+def test_a_deletion_is_backed_up_after_a_run_whose_clock_was_ahead(cluster: Cluster, tmp_path: Path) -> None:
+    cluster.create_topic("prices", partitions=1, configs={"cleanup.policy": "compact", "delete.retention.ms": 0})
+    send(cluster, "prices", "a1")
+    with mock.patch("quorumlog.admin.backup.create.time", wraps=time) as clock:
+        clock.time = lambda: time.time() + 3600
+        ask(cluster, f"backup create {tmp_path} --topic prices")
+    producer = Producer({"bootstrap.servers": cluster.bootstrap_servers})
+    producer.produce("prices", key="a", value=None)
+    assert producer.flush(60) == 0
+    with Admin(cluster.bootstrap_servers) as admin:
+        for text in ("b1", "b2"):  # the second pass removes the tombstone
+            send(cluster, "prices", text)
+            admin.logs.wait_for_compaction("prices", admin.logs.compact("prices"))
+    assert values(cluster, "prices") == "b2"
+
+    ask(cluster, f"backup create {tmp_path} --topic prices")
+    ask(cluster, f"backup restore {tmp_path} --rename prices=restored")
+    assert values(cluster, "restored") == "b2"
+
+
 def test_the_messages_lead_through_the_restore_of_a_deleted_topic(cluster: Cluster, tmp_path: Path) -> None:
     for name in ("kept", "orders"):
         send(cluster, cluster.create_topic(name, partitions=3), "a")

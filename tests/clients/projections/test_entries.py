@@ -89,6 +89,8 @@ def test_old_entries_are_outdated() -> None:
     assert is_outdated(entries, TopicInfo("T1", 5_000_000))
     assert is_outdated(entries, TopicInfo("T2", 7_000_000))
     assert not is_outdated(entries, TopicInfo("", 7_000_000)), "the cluster does not say it"
+    entries.complete_ms = now_ms() + 3_000_000
+    assert is_outdated(entries, TopicInfo("T1", 5_000_000)), "the clock was set back, so the age is unknown"
 
 
 class BusyTopic:
