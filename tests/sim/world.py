@@ -60,6 +60,7 @@ BALANCED_WITHIN_S = 90.0
 OUT_OF_SERVICE_WITHIN_S = 30.0
 GROUPS_SETTLE_WITHIN_S = 40.0
 SHARES_FINISH_WITHIN_S = 120.0  # the records of one key go one by one, each with its backoffs
+SHARES_LINK_LOSS_S = 60.0  # of that time
 IN_SYNC_WITHIN_S = 30.0
 STOP_WITHIN_S = 30.0
 SCRUBBED_WITHIN_S = 20.0
@@ -86,6 +87,7 @@ class World:
         self._rng = random.Random(f"{plan.seed} links")
         self._reboots = random.Random(f"{plan.seed} reboots")
         self.slow_links: dict[tuple[int, int], float] = {}
+        self._link_loss = plan.options.link_loss
         self.lossy_links: dict[tuple[int, int], float] = {}
         self.wire = SimWire(random.Random(f"{plan.seed} wire"), delay_s=plan.options.client_delay_s)
         if loop is None:
@@ -275,7 +277,9 @@ class World:
             await self._until_in_sync()
             self._check_shards()
         if self._shares is not None:
+            loss_ends = self.loop.call_later(SHARES_LINK_LOSS_S, self._end_link_loss)
             await self.loop.create_task(self._shares.finish(SHARES_FINISH_WITHIN_S), context=clients.main.context.copy())
+            loss_ends.cancel()
             await self._until_in_sync()
             await self._until(self._conditions.all_led, IN_SYNC_WITHIN_S, "not all partitions are led")
             self.note(judge_shares(self._shares.books, self._sight(), self.watch.model))
@@ -619,12 +623,19 @@ class World:
         self._digest.update(b"%d %d %r" % (source, destination, self.loop.now))
         self._digest.update(message)
 
+    def _end_link_loss(self) -> None:
+        """Stop losing messages. With a short session timeout, the losses cause a failover every few seconds.
+
+        Each new leader keeps the locks of our workers for `TAKEOVER_S`, so an abandoned lock ends only when a leader lasts.
+        """
+        self._link_loss = 0.0
+
     def _draw_delay(self, source: int, destination: int) -> float:
         link = (source, destination)
         low, high = self.plan.options.link_delay_s
         chance = self._rng.random
         delay_s = low + (high - low) * chance() ** 2 + self.slow_links.get(link, 0.0)
-        loss = self.plan.options.link_loss + self.lossy_links.get(link, 0.0)
+        loss = self._link_loss + self.lossy_links.get(link, 0.0)
         if loss and chance() < loss:
             delay_s += self._rng.uniform(*RESENT_AFTER_S)
         return delay_s
