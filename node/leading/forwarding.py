@@ -82,7 +82,7 @@ class Forwarder:
             if partition.config.errors_deadletterqueue_group_enable:  # dead-letter records may exceed the size limit
                 inspected = partition.appender.inspect_internal(batch, may_be_large=True)
             else:
-                inspected = partition.appender.inspect(batch, wall_ms=self._leading.clock.wall_ms())
+                inspected = partition.appender.inspect(batch, wall_ms=self._leading.agreed_clock.wall_ms())
             appended = self._leading.writes.write(partition, inspected)
         except StorageError as error:  # a failed write stops the node, as it does for a producer's batch
             self._leading.tasks.on_fatal(error)

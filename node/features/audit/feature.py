@@ -16,7 +16,8 @@ class Auditing(NodeFeature):
         self._parts = parts
         config = parts.config
         host = parts.host
-        self.topic = AuditTopic(config, host.clock, parts.leading.cluster, parts.topic_auto_creator, parts.forwarder)
+        leading = parts.leading
+        self.topic = AuditTopic(config, leading.agreed_clock, leading.cluster, parts.topic_auto_creator, parts.forwarder)
         self.log = open_audit(config, host.clock, host.make_worker, self.topic)
 
     def observers(self) -> dict[str, Observe]:

@@ -50,7 +50,7 @@ class DeadLetters:
         self._topic_auto_creator = parts.topic_auto_creator
         self._broker_defaults = parts.config.broker_defaults
         self._cluster = parts.leading.cluster
-        self._clock = parts.leading.clock
+        self._clock = parts.leading.agreed_clock  # retention would delete early what a slow clock has stamped
         self._tasks = parts.leading.tasks
         self._writing: set[SharePartition] = set()
 

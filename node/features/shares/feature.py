@@ -108,7 +108,7 @@ class ShareGroupService(NodeFeature):
         self.summons = Summons(parts, self.sessions)
         self.watches = Watches(self.sessions, self._is_worth_fetching)
         self._around = ShareContext(
-            self._clock,
+            leading.agreed_clock,
             self._tasks,
             new_reader=partial(ShareReader, parts, CacheRoom()),
             new_lease=lambda: parts.host.new_uuid().int % (2**64 - 1) + 1,

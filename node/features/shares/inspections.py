@@ -66,7 +66,7 @@ class Inspections:
         peers = parts.peers
         self._replicas = leading.replicas
         self._cluster = leading.cluster
-        self._clock = leading.clock
+        self._clock = leading.agreed_clock
         self._tasks = leading.tasks
         self._groups = groups
         self._peers = peers

@@ -58,7 +58,7 @@ Stored = asyncio.Future[ClusterError | None]
 class ShareContext(Value, frozen=True):
     """The services and callbacks of the node that all its share partitions use."""
 
-    clock: Clock
+    clock: Clock  # the agreed one, because the next leader reads the stored times of locks and backoffs
     tasks: Tasks
     new_reader: Callable[[Partition, ShareConfig], ShareReader]
     new_lease: Callable[[], int]

@@ -38,7 +38,8 @@ async def pack_local(
         (transaction for transaction in aborted if transaction.first_offset < end),
         key=lambda transaction: transaction.last_offset,
     )
-    return await shared.thread.run(partial(pack, start, buffers, ended, stamp=stamp, wall_ms=shared.leading.clock.wall_ms()))
+    uploaded_ms = shared.leading.agreed_clock.wall_ms()  # records without timestamps expire by it
+    return await shared.thread.run(partial(pack, start, buffers, ended, stamp=stamp, wall_ms=uploaded_ms))
 
 
 def _below(buffers: Sequence[Buffer], end: Offset) -> list[Buffer]:

@@ -8,10 +8,12 @@ import pytest
 
 from quorumlog.node.clocks.agreement import UNANSWERED_S, Agreement
 from quorumlog.node.clocks.clocks import Clocks
+from quorumlog.node.features.audit.feature import Auditing
 from quorumlog.wire.codes import ApiKey
 from quorumlog.wire.records.record import Record
 from tests.fakes.virtual_time import run
 from tests.node.cluster import CLIENT, cluster_of, on_nodes
+from tests.node.features.shares.stage import Queue
 from tests.node.features.shares.test_requests import on_a_queue
 from tests.node.recovery.disaster import BUCKET
 from tests.node.replication.test_schedule import skip
@@ -152,6 +154,34 @@ async def test_no_record_of_a_share_group_expires_while_the_clock_is_in_doubt(qu
         await asyncio.sleep(15)
         member = await queue.member()
         assert await member.fetch() == [(0, 0, 1)]
+
+
+@pytest.mark.parametrize(("wrong_node", "ahead_ms"), [(1, -MONTH_MS), (1, MONTH_MS), (2, -MONTH_MS)])
+def test_an_audit_event_has_the_agreed_time_despite_its_sender_or_its_leader(wrong_node, ahead_ms):
+    @on_nodes(3, audit_topic="audit")
+    async def scenario(cluster):
+        await cluster.create("audit", [2])
+        await asyncio.sleep(2)
+        cluster[wrong_node].clock.ahead_ms = ahead_ms
+        cluster[1].node.features.get(Auditing).topic.add(b"event\n")
+        await asyncio.sleep(2)
+        times_ms = [record.timestamp for record in Queue(cluster[2]).records("audit") if record.value == b"event"]
+        assert times_ms == [pytest.approx(cluster[3].clock.wall_ms(), abs=3_000)]
+
+    scenario()
+
+
+@on_nodes(3, **BUCKET)
+async def test_records_without_timestamps_outlive_an_upload_by_a_slow_clock(cluster):
+    await cluster.create("t", [2], settings=TIERED)
+    await asyncio.sleep(2)
+    cluster[2].clock.ahead_ms = -MONTH_MS
+    assert not await cluster[2].produce("t", [Record(timestamp=-1, value=b"v")])
+    await asyncio.sleep(10)
+    cluster[2].clock.ahead_ms = 0
+    await asyncio.sleep(15)
+    tier = cluster[2].partition("t").tier
+    assert (tier.start_offset, tier.end_offset) == (0, 1)
 
 
 def test_the_log_says_when_a_suspension_begins_and_ends(caplog):
