@@ -9,14 +9,14 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
-from itertools import groupby, pairwise
+from itertools import groupby
 from typing import Any, NamedTuple
 
 from quorumlog.host.objects import NoSuchObject, ObjectStore
 from quorumlog.host.parallel import in_parallel
 from quorumlog.partitions.remote.backup import BackupPiece, PartitionBackup
 from quorumlog.partitions.remote.manifest import NO_STAMP, Manifest, RemoteSegment, size_of
-from quorumlog.partitions.remote.merging import SMALL, MergeInput, MergeLimits, groups, merged
+from quorumlog.partitions.remote.merging import SMALL, MergeInput, MergeLimits, find_borders, groups, merged
 from quorumlog.partitions.remote.sealed import CorruptObject
 from quorumlog.partitions.remote.segment_object import PackedSegment, sliced
 from quorumlog.wire.ids import LeaderEpoch, Offset
@@ -296,7 +296,7 @@ class ObjectTransfer:
 def _merged(source: SourcePartition, neighbours: Sequence[VerifiedObject], limits: MergeLimits) -> Iterator[VerifiedObject]:
     """Yield the objects that result from merging runs of small neighbours. The other objects are yielded unchanged."""
     reads = {read.part.segment: read for read in neighbours}
-    borders = {after.part.segment.base_offset for before, after in pairwise(neighbours) if not after.part.continues(before.part)}
+    borders = find_borders([read.part for read in neighbours])
     for group in groups(reads, limits, borders.__contains__):
         yield (
             reads[group[0]] if len(group) == 1 else _stamped(source, merged([reads[segment].part for segment in group], NO_STAMP))

@@ -17,10 +17,12 @@ Example, with a size limit of 100 (so an object below 25 is small), `count_min` 
 """
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from itertools import pairwise
 from typing import NamedTuple, Self
 
 from quorumlog.host.ports import Buffer
 from quorumlog.metadata.configs.topic import TopicConfig
+from quorumlog.wire.batches import iterate_headers
 from quorumlog.wire.ids import Offset
 
 from ..producers.aborted import AbortedTransaction
@@ -51,11 +53,9 @@ class MergeLimits(NamedTuple):
     def expire_together(self, first: RemoteSegment, later: RemoteSegment) -> bool:
         """Return whether two objects are close enough in age to be merged, so that retention deletes them together.
 
-        Time is divided into fixed periods of `period_ms`, and `later` must not be in a later one than `first`. Also, both or
-        neither must have timestamps, because the age of an object without timestamps counts from its upload.
+        Time is divided into fixed periods of `period_ms`, and `later` must not be in a later one than `first`.
         """
-        is_alike = (first.max_timestamp < 0) == (later.max_timestamp < 0)
-        return is_alike and later.newest_ms // self.period_ms <= first.newest_ms // self.period_ms
+        return later.newest_ms // self.period_ms <= first.newest_ms // self.period_ms
 
 
 def groups(
@@ -111,6 +111,16 @@ class MergeInput(NamedTuple):
         """Verify a downloaded object against its manifest entry, and extract what a merge needs. Raises CorruptObject."""
         return cls(segment, bytes(data[: segment.size]), unpack(data, segment).aborted)
 
+    @property
+    def has_timestamps(self) -> bool:
+        """Whether one of the object's records has a timestamp."""
+        return self.segment.max_timestamp >= 0
+
+    @property
+    def has_records(self) -> bool:
+        """Whether the object has a record. It may have only empty batches, such as those of dropped duplicates."""
+        return self.has_timestamps or any(header.record_count for _, header in iterate_headers(self.batches))
+
     def continues(self, before: "MergeInput") -> bool:
         """Return whether this object and its predecessor agree about the aborted transactions that cross their border.
 
@@ -128,10 +138,24 @@ class MergeInput(NamedTuple):
         }
 
 
+def find_borders(parts: Sequence[MergeInput]) -> set[Offset]:
+    """Return the offsets between these consecutive objects that no merge may cross. Only their contents show them.
+
+    One kind of border is a lost marker (`MergeInput.continues`). The other lies between records with and without timestamps: the
+    age of the latter counts from their upload, and beside old timestamps they would expire early. An object without records can
+    join either side.
+    """
+    borders = {after.segment.base_offset for before, after in pairwise(parts) if not after.continues(before)}
+    for before, after in pairwise(part for part in parts if part.has_records):
+        if before.has_timestamps != after.has_timestamps:
+            borders.add(after.segment.base_offset)
+    return borders
+
+
 def merged(parts: Sequence[MergeInput], stamp: Stamp) -> PackedSegment:
     """Combine consecutive objects into one new object with the given stamp.
 
-    Each part must continue the previous one (`MergeInput.continues`). Safe to call from any thread.
+    There must be no border between them (`find_borders`). Safe to call from any thread.
     """
     aborted = {transaction.last_offset: transaction for part in reversed(parts) for transaction in part.aborted}
     packed = pack(

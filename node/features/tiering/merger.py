@@ -8,13 +8,12 @@ all pages once. After that it looks only at the newest entries.
 
 from collections.abc import Sequence
 from functools import partial
-from itertools import pairwise
 
 from quorumlog.host.objects import NoSuchObject
 from quorumlog.host.ports import NEVER
 from quorumlog.partitions.remote.checks import span
 from quorumlog.partitions.remote.manifest import NO_STAMP, Manifest, RemoteSegment
-from quorumlog.partitions.remote.merging import MergeInput, MergeLimits, groups, merged, next_merge
+from quorumlog.partitions.remote.merging import MergeInput, MergeLimits, find_borders, groups, merged, next_merge
 from quorumlog.partitions.remote.sealed import CorruptObject
 from quorumlog.wire.ids import Offset
 
@@ -42,7 +41,7 @@ class Merger(MaintenanceJob):
         self._count_min = shared.config.remote_merge_objects
         self._merged_to = 0  # below this offset, nothing is left to merge
         self._finished = NO_STAMP  # the stamp of the last manifest that had nothing to merge
-        self._borders: set[Offset] = set()  # offsets that no merge may cross, because an unclean election has lost a marker there
+        self._borders: set[Offset] = set()  # offsets that no merge may cross, from `find_borders`
 
     def due_at(self) -> float:
         manifest = self._manifest_store.current
@@ -87,11 +86,11 @@ class Merger(MaintenanceJob):
     async def _merge(self, segments: Sequence[RemoteSegment]) -> None:
         """Download these objects and replace them with one.
 
-        If two neighbours disagree about an aborted transaction, add the offset between them to `_borders` instead.
+        If some of them must stay apart, add the offsets between those to `_borders` instead.
         """
         parts = await map_concurrently(self._read, segments, READ_AT_ONCE)
-        if borders := {after.segment.base_offset for before, after in pairwise(parts) if not after.continues(before)}:
-            self._borders |= borders
+        if borders := await self._shared.thread.run(partial(find_borders, parts)):
+            self._borders = borders | {offset for offset in self._borders if offset > self._merged_to}
             return
         packed = await self._shared.thread.run(partial(merged, parts, NO_STAMP))
         del parts

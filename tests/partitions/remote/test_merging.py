@@ -3,8 +3,12 @@
 import pytest
 
 from quorumlog.metadata.configs.topic import TopicConfig
-from quorumlog.partitions.remote.manifest import RemoteSegment, size_of
-from quorumlog.partitions.remote.merging import MergeLimits, groups, next_merge
+from quorumlog.partitions.remote.manifest import NO_STAMP, RemoteSegment, size_of
+from quorumlog.partitions.remote.merging import MergeInput, MergeLimits, find_borders, groups, next_merge
+from quorumlog.partitions.remote.segment_object import pack
+from quorumlog.wire.batches import iterate_headers
+from quorumlog.wire.records.rewriting import emptied, with_header
+from tests.partitions.stage import batch_of
 
 FULL, MINUTE_MS, WEEK = 8 << 20, 60_000, 7 * 1440
 
@@ -44,6 +48,27 @@ def test_an_object_has_at_most_a_tenth_of_what_retention_keeps() -> None:
     assert max(one.size for one in by_size) == 10_000
 
 
-def test_records_without_timestamps_do_not_take_the_age_of_others() -> None:
-    segments, _ = uploaded([200] * 200, TopicConfig(), lambda minute: -1 if minute < 30 else 0)
-    assert (segments[0].end_offset, segments[0].max_timestamp) == (30, -1)
+def part(offset: int, kind: str) -> MergeInput:
+    """An object with one batch, whose record is "stamped" or "unstamped", or which is "empty"."""
+    batch = batch_of([b"value"], timestamp=-1 if kind == "unstamped" else 1_000)
+    ((_, header),) = iterate_headers(batch)
+    header = header._replace(base_offset=offset)
+    batch = emptied(header) if kind == "empty" else with_header(batch, header)
+    packed = pack(offset, [batch], (), stamp=NO_STAMP, wall_ms=2_000)
+    return MergeInput.of(packed.segment, packed.data)
+
+
+@pytest.mark.parametrize(
+    ("kinds", "expected"),
+    [
+        ("stamped empty stamped empty", [[0, 1, 2, 3]]),
+        ("empty stamped", [[0, 1]]),
+        ("empty unstamped empty unstamped", [[0, 1, 2, 3]]),
+        ("stamped empty unstamped", [[0, 1], [2]]),
+        ("unstamped empty stamped unstamped", [[0, 1], [2], [3]]),
+    ],
+)
+def test_empty_batches_join_records_with_or_without_timestamps_but_not_both(kinds: str, expected: list[list[int]]) -> None:
+    parts = [part(offset, kind) for offset, kind in enumerate(kinds.split())]
+    grouped = groups([one.segment for one in parts], MergeLimits.of(TopicConfig(), FULL), find_borders(parts).__contains__)
+    assert [[segment.base_offset for segment in group] for group in grouped] == expected

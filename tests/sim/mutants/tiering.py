@@ -240,7 +240,13 @@ TIERING: tuple[Mutant, ...] = (
         "merges-across-a-lost-marker",
         "An aborted transaction hides no records after an unclean election.",
         "The loss of a marker whose records were uploaded.",
-        edit("quorumlog.node.features.tiering.merger:Merger._merge", ("not after.continues(before)", "False")),
+        edit("quorumlog.partitions.remote.merging:find_borders", ("not after.continues(before)", "False")),
+    ),
+    _in_unit_test(
+        "merges-records-with-and-without-timestamps",
+        "The age of records without timestamps counts from their upload.",
+        "Such records, followed by ones with old timestamps.",
+        edit("quorumlog.partitions.remote.merging:find_borders", ("before.has_timestamps != after.has_timestamps", "False")),
     ),
     _in_unit_test(
         "an-unclean-leader-reuses-remote-offsets",

@@ -219,6 +219,9 @@ UNIT_TESTS = {
     "sweeps-below-an-unrecorded-manifest": (
         "node/features/tiering/test_merges.py::test_the_newest_manifest_keeps_its_objects_if_a_merge_is_recorded_late"
     ),
+    "merges-records-with-and-without-timestamps": (
+        "node/features/tiering/test_merges.py::test_records_without_timestamps_do_not_take_the_age_of_others"
+    ),
     "merges-across-a-lost-marker": (
         "node/features/tiering/test_merges.py::test_an_abort_whose_marker_is_lost_does_not_reach_into_later_objects"
     ),

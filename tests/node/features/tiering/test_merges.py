@@ -13,6 +13,7 @@ from quorumlog.wire.batches import iterate_headers
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from tests.metadata.test_remote_logs import alteration
 from tests.node.features.tiering.stage import MERGING, TieringHarness, on_virtual_time
+from tests.partitions.stage import send
 from tests.partitions.transactions import end, write
 from tests.sorting import slow_except
 
@@ -130,3 +131,17 @@ async def test_an_abort_whose_marker_is_lost_does_not_reach_into_later_objects()
     await stage.settle()
     assert stage.tiering.shared.merged_objects > 10 < partition.log.start_offset
     assert [len((await stage.read(partition, offset, isolation_committed=True)).aborted) for offset in (0, 1)] == [1, 0]
+
+
+@on_virtual_time
+async def test_records_without_timestamps_do_not_take_the_age_of_others() -> None:
+    stage = TieringHarness(**MERGING | {"remote_page_objects": 512})
+    partition = await stage.topic()
+    for timestamp in [-1] * 5 + [1_000] * 20:
+        send(partition, [b"value"], timestamp=timestamp, wall_ms=stage.clock.wall_ms())
+        stage.replicas.effects.perform(partition)
+        await asyncio.sleep(0.2)
+    await stage.settle()
+    first, *later = decode_head(stage.objects.objects[stage.keys("manifests/")[-1]]).segments
+    assert (first.end_offset, first.max_timestamp) == (5, -1)
+    assert 0 < len(later) < 8
