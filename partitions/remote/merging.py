@@ -152,11 +152,21 @@ def find_borders(parts: Sequence[MergeInput]) -> set[Offset]:
     return borders
 
 
+class CrossesBorders(Exception):
+    """The objects cannot be merged into one, because they must stay apart at the offsets in `borders`."""
+
+    def __init__(self, borders: set[Offset]) -> None:
+        super().__init__(f"no merge may cross the offsets {sorted(borders)}")
+        self.borders = borders
+
+
 def merged(parts: Sequence[MergeInput], stamp: Stamp) -> PackedSegment:
     """Combine consecutive objects into one new object with the given stamp.
 
-    There must be no border between them (`find_borders`). Safe to call from any thread.
+    Raises CrossesBorders if some of them must stay apart. Safe to call from any thread.
     """
+    if borders := find_borders(parts):
+        raise CrossesBorders(borders)
     aborted = {transaction.last_offset: transaction for part in reversed(parts) for transaction in part.aborted}
     packed = pack(
         parts[0].segment.base_offset,

@@ -13,7 +13,7 @@ from quorumlog.host.objects import NoSuchObject
 from quorumlog.host.ports import NEVER
 from quorumlog.partitions.remote.checks import span
 from quorumlog.partitions.remote.manifest import NO_STAMP, Manifest, RemoteSegment
-from quorumlog.partitions.remote.merging import MergeInput, MergeLimits, find_borders, groups, merged, next_merge
+from quorumlog.partitions.remote.merging import CrossesBorders, MergeInput, MergeLimits, groups, merged, next_merge
 from quorumlog.partitions.remote.sealed import CorruptObject
 from quorumlog.wire.ids import Offset
 
@@ -41,7 +41,7 @@ class Merger(MaintenanceJob):
         self._count_min = shared.config.remote_merge_objects
         self._merged_to = 0  # below this offset, nothing is left to merge
         self._finished = NO_STAMP  # the stamp of the last manifest that had nothing to merge
-        self._borders: set[Offset] = set()  # offsets that no merge may cross, from `find_borders`
+        self._borders: set[Offset] = set()  # offsets that no merge may cross, as earlier attempts have found
 
     def due_at(self) -> float:
         manifest = self._manifest_store.current
@@ -89,10 +89,11 @@ class Merger(MaintenanceJob):
         If some of them must stay apart, add the offsets between those to `_borders` instead.
         """
         parts = await map_concurrently(self._read, segments, READ_AT_ONCE)
-        if borders := await self._shared.thread.run(partial(find_borders, parts)):
-            self._borders = borders | {offset for offset in self._borders if offset > self._merged_to}
+        try:
+            packed = await self._shared.thread.run(partial(merged, parts, NO_STAMP))
+        except CrossesBorders as refusal:
+            self._borders = refusal.borders | {offset for offset in self._borders if offset > self._merged_to}
             return
-        packed = await self._shared.thread.run(partial(merged, parts, NO_STAMP))
         del parts
         await self._manifest_store.replace_segments(segments, [packed])
         self._shared.merged_objects += len(segments)
