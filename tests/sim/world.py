@@ -308,6 +308,7 @@ class World:
             await self.loop.create_task(self._finish_tiering(self.tiers), context=clients.main.context.copy())
         await asyncio.sleep(1.0)
         await self._until(self._conditions.no_needless_journal, STOP_WITHIN_S, "a journal was not removed")
+        await self._until_in_sync()  # links still lose messages, so a late write can have taken a follower out of the ISR
         self.watch.finish(self._sight())
         self._judge()
         await asyncio.gather(*(machine.stop(STOP_WITHIN_S) for machine in self.machines.values()))
