@@ -181,11 +181,16 @@ class RocksStore:
 
     def _check_not_failed(self) -> None:
         if self._failure:
-            raise StorageError(f"the store {self.path} failed before: {self._failure}")
+            error_class = type(self._failure)
+            raise error_class(f"the store {self.path} failed before: {self._failure}")
 
     def _record_failure(self, action: str, error: Exception) -> StorageError:
-        """Record a failure, so that all later writes and syncs fail, and return its StorageError."""
-        self._failure = StorageError(f"cannot {action} the store {self.path}: {error}")
+        """Record a failure, so that all later writes and syncs fail, and return its StorageError.
+
+        That is StoreDamaged if RocksDB reports damage, which one of its background compactions has found.
+        """
+        error_class = StoreDamaged if str(error).startswith("Corruption") else StorageError
+        self._failure = error_class(f"cannot {action} the store {self.path}: {error}")
         return self._failure
 
 

@@ -1,3 +1,4 @@
+import os
 import shutil
 import subprocess
 import sys
@@ -5,6 +6,7 @@ import tempfile
 import threading
 import time
 from collections.abc import Iterator
+from contextlib import closing, suppress
 from pathlib import Path
 
 import pytest
@@ -13,6 +15,7 @@ from hypothesis import strategies as st
 
 from quorumlog.host.ports import KVStore, StorageError, WriteBatch
 from quorumlog.host.store import RocksStore
+from quorumlog.host.store_integrity import StoreDamaged
 
 
 @pytest.fixture
@@ -430,6 +433,31 @@ def test_a_table_whose_bytes_rot_is_never_read_wrongly(tmp_path: Path) -> None:
         except StorageError:
             refused += 1
     assert refused > 5
+
+
+def test_damage_that_a_background_compaction_finds_is_reported_as_damage(tmp_path: Path) -> None:
+    """RocksDB reports it at the next write and at the close. Only for StoreDamaged do the node and `doctor` advise a rebuild."""
+    batch = put(*((b"k%04d" % number, os.urandom(200)) for number in range(500)))
+    for _ in range(3):
+        with closing(RocksStore(str(tmp_path))) as store:
+            store.write(batch)
+    table = min(tmp_path.glob("*.sst"))
+    data = bytearray(table.read_bytes())
+    data[len(data) // 2] ^= 1
+    table.write_bytes(data)
+    with suppress(StorageError), closing(RocksStore(str(tmp_path))) as store:
+        store.write(batch)  # the fourth table makes a compaction due
+
+    store = RocksStore(str(tmp_path))
+
+    def write_until_it_fails() -> None:
+        for _ in range(3_000):
+            store.write(put((b"key", b"value")))
+            time.sleep(0.01)
+
+    for action in (write_until_it_fails, store.sync, store.close):
+        with pytest.raises(StoreDamaged, match="checksum mismatch"):
+            action()
 
 
 def read_once(store: Path) -> list[tuple[bytes, bytes]]:
