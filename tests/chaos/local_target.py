@@ -111,7 +111,7 @@ class LocalTarget:
             self._format(node)
         for node_id in NODES:
             self._spawn(node_id)
-        self.wait_ready(START_TIMEOUT_S)
+        self._wait_ready(NODES, START_TIMEOUT_S)
 
     def stop(self) -> None:
         for node in NODES:
@@ -133,7 +133,7 @@ class LocalTarget:
             last_first.callback(self._kill_all)
 
     def wait_ready(self, timeout_s: float) -> None:
-        self._wait_ready([node for node in NODES if node in self._children], timeout_s)
+        self._wait_ready([node for node in NODES if self.is_running(node)], timeout_s)
 
     def active_controller(self) -> int:
         deadline = time.monotonic() + CONTROLLER_TIMEOUT_S

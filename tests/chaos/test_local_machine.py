@@ -3,11 +3,13 @@
 import subprocess
 import sys
 from collections.abc import Iterator
+from contextlib import closing
 from pathlib import Path
 
 import pytest
 
 from tests.chaos.disks import LocalDisks
+from tests.chaos.local_target import LocalTarget
 from tests.chaos.network import Network
 from tests.cluster.raw import eventually
 
@@ -107,3 +109,13 @@ def test_a_full_disk(tmp_path: Path) -> None:
         full.write_bytes(b"x" * 100)
     finally:
         disks.close()
+
+
+@pytest.mark.process
+def test_the_target_does_not_wait_for_a_node_that_stays_down() -> None:
+    """A round goes on without a node that has stopped because of its damaged files."""
+    with closing(LocalTarget()) as target:
+        target.start()
+        target.kill(1)
+        target.wait_ready(60)
+        assert [target.is_running(node) for node in target.nodes] == [False, True, True]
