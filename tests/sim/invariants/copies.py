@@ -116,10 +116,10 @@ class Copy:
         self.stand = stand
         self.is_anew = before is None or (before.role, before.leader_epoch) != (stand.role, stand.leader_epoch)
         self.is_anew |= before is not None and before.damage is not stand.damage
-        was_cut = self.is_cut
         self.was_swapped = self._log.swaps != self._swaps
         self._read()
-        if before is None or stand.flushed_offset != before.flushed_offset or was_cut:
+        may_be_read_anew = self._durable == 0  # after a truncation, or after retention has deleted a rotten segment
+        if before is None or stand.flushed_offset != before.flushed_offset or may_be_read_anew:
             self.durable_end()  # while its process lives: a power cut puts anything behind it
 
     @property
