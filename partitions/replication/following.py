@@ -116,14 +116,15 @@ class Follower:
         log.store.write(batch)
         return has_all
 
-    def on_diverging(self, leader_epoch: LeaderEpoch, diverging: DivergingEpoch) -> None:
+    def on_diverging(self, leader_epoch: LeaderEpoch, diverging: DivergingEpoch, *, has_missed_comparison: bool = False) -> None:
         """Truncate the log to the point of divergence that the leader has reported (KIP-101, KIP-595).
 
         The caller then sends the new position, because several rounds may be needed; `log/epochs.py` has an example. Once batches
         were fetched in this epoch the logs match, so a late response to an older position is ignored. Raises ClusterError.
 
         Committed records are never truncated here. Raises CommittedRecordsDiverge; the caller must save them, and then call
-        `discard_from`.
+        `discard_from`. With `has_missed_comparison`, the leader has continued after an outage without seeing this log, so all
+        its records count as committed.
         """
         status = self._status
         log = self._log
@@ -132,7 +133,8 @@ class Follower:
             return
         own_epoch, own_end = log.epochs.end_of(diverging.epoch, log.end_offset)
         offset = own_end if own_epoch != diverging.epoch else min(own_end, diverging.end_offset)
-        if self._may_be_committed(max(offset, log.start_offset)):
+        first_discarded = max(offset, log.start_offset)
+        if self._may_be_committed(first_discarded) or (has_missed_comparison and first_discarded < log.end_offset):
             raise CommittedRecordsDiverge(offset)
         self.discard_from(offset)
         status.check_undamaged()

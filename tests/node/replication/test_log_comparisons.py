@@ -178,3 +178,37 @@ def test_batches_behind_a_torn_tail_are_set_aside_if_an_older_disk_leads(checkpo
         assert set_aside(cluster[3], tmp_path) == LATE[5:]
 
     on_three_nodes(script)
+
+
+async def two_older_disks_are_in_sync_first(cluster):
+    """Nodes 2 and 3 return from an outage without LATE. Node 4 has it above its high watermark, but is damaged and cut off."""
+    await cluster.create("t", [2, 3, 4], settings={"min.insync.replicas": "2", "retention.ms": "-1"})
+    await write(cluster, EARLY)
+    older_disks = {node_id: copy.deepcopy((cluster[node_id]._disk, cluster[node_id]._store)) for node_id in (2, 3)}
+    await write(cluster, LATE)
+    await asyncio.sleep(3)
+    keys, early_batch = cluster[4].partition("t").log.keys, place_of(cluster[4], 2)
+    await kill(cluster, 2, 3, 4)
+    forget_high_watermark(cluster[4]._store, keys)
+    cluster[4]._disk.corrupt(*early_batch)
+    for node_id, disk in older_disks.items():
+        put_disk(cluster[node_id], disk)
+        cluster.network.cut_both(node_id, 4)
+    for node_id in (3, 4, 2):
+        await cluster[node_id].start()
+    await asyncio.sleep(12)  # the leader stops waiting for node 4
+    assert state_of(cluster).isr == (2, 3)
+    assert cluster[4].partition("t").damage is not None
+    for node_id in older_disks:
+        cluster.network.heal_link(node_id, 4)
+        cluster.network.heal_link(4, node_id)
+    await asyncio.sleep(20)
+
+
+def test_a_replica_whose_repair_outlasts_the_comparison_sets_its_end_aside(tmp_path):
+    async def main():
+        async with cluster_of(4, leader_rebalance_interval_s="0", journal_bytes="0") as cluster:
+            await two_older_disks_are_in_sync_first(cluster)
+            assert (state_of(cluster).isr, served(cluster), set_aside(cluster[4], tmp_path)) == ((2, 3, 4), EARLY, LATE)
+
+    run(main())

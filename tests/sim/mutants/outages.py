@@ -37,6 +37,12 @@ OUTAGES: tuple[Mutant, ...] = (
         edit(f"{HANDOVERS}.check_follower", ("partition.leader.is_prefix_of(position)", "False")),
     ),
     _in_unit_test(
+        "truncates-after-a-missed-comparison",
+        "A replica that was under repair during the comparison saves all that it truncates.",
+        "Two disks that have gone back in time, and a corrupt batch on the third.",
+        edit("quorumlog.node.replication.repairs:Repairs.has_missed_comparison", ("return was_damaged_in_elr", "return False")),
+    ),
+    _in_unit_test(
         "appends-before-the-comparison",
         "After an outage, a leader appends nothing until it has compared its log with another replica's.",
         "A disk that has gone back in time, and `min.insync.replicas` 1 or `acks=1`.",

@@ -50,6 +50,9 @@ UNIT_TESTS = {
     "forgets-an-unclean-election": (
         "node/replication/test_log_comparisons.py::test_an_unclean_election_sets_aside_what_no_checkpoint_covers"
     ),
+    "truncates-after-a-missed-comparison": (
+        "node/replication/test_log_comparisons.py::test_a_replica_whose_repair_outlasts_the_comparison_sets_its_end_aside"
+    ),
     "truncates-hidden-last-copies": (
         "node/replication/test_log_comparisons.py::test_batches_behind_a_torn_tail_are_set_aside_if_an_older_disk_leads[0]"
     ),
