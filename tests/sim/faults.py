@@ -13,7 +13,7 @@ from quorumlog.partitions.journal.file import JOURNAL
 from quorumlog.partitions.log.directory import LOGS_DIRECTORY
 from quorumlog.wire.batches import HEADER, HEADER_SIZE, BatchHeader
 from tests.fakes.disk import SECTOR_BYTES
-from tests.sim.machine import Machine
+from tests.sim.machine import FIRST_PORT, Machine
 from tests.sim.pipe import Direction
 from tests.sim.plan import (
     BALANCE,
@@ -282,11 +282,24 @@ def _change_level(world: "World", _victim: Machine, _other: Machine, fault: Faul
 
 def _move_node(world: "World", victim: Machine, _other: Machine, fault: Fault) -> End:
     """It stops, and starts at another address. No configuration of the others has it, so an operator moves one at a time."""
-    if not world.is_settled():
+    if not world.is_settled() or not _would_find_a_voter(world, victim):
         return lambda: None
     victim.kill(power=fault.chance < 0.2)
     victim.move()
     return lambda: world.ensure_up(victim)
+
+
+def _would_find_a_voter(world: "World", machine: Machine) -> bool:
+    """Whether this voter has the address of another one in its log or configuration, and not only in its memory.
+
+    Otherwise its move would be that of all voters at once, for which an operator must change `voters` (docs/operations/nodes.md).
+    """
+    voters = world.present_voters()
+    if machine.node_id not in voters or len(voters) == 1:
+        return True
+    stored_ports = {voter: address.port for voter, address in machine.node.addresses.logged.items()}
+    others = (voter for voter in voters if voter != machine.node_id)
+    return any(stored_ports.get(voter, FIRST_PORT) == world.machines[voter].port for voter in others)
 
 
 # --- links
