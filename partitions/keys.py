@@ -1,4 +1,4 @@
-"""The keys and values that a partition keeps in the node's store. They can be rebuilt from the segments (`log/rebuild.py`).
+"""The keys and values that a partition keeps in the node's store. Most can be rebuilt from the segments (`log/rebuild.py`).
 
 A key is `part/`, the topic id (16 bytes), the partition (uint32), one byte for the kind, and what distinguishes keys of a kind.
 Numbers are big-endian, so the store sorts them numerically. The topic id comes first, so a topic that is deleted and created
@@ -26,6 +26,8 @@ again shares no key with the old one. One `delete_range` of a partition's prefix
     a     marker offset int64  an aborted transaction (see aborted.py)             until retention or truncation
     j     -                    the reason for a torn tail, as text                 from a damaged journal until the
                                                                                    next truncation
+    u     -                    UNCOMPARED: version, the last leader epoch in       from then on
+                               which the log was damaged while in the ELR
     v     -                    SCRUB: version, how far the segments are checked    from the first check on
                                in this pass (-1: no pass is under way), when the
                                last pass began (ms), the request that it meets
@@ -60,6 +62,7 @@ EPOCH = struct.Struct(">q")
 COMPACTION = struct.Struct(">BBqqq")
 SWAP = struct.Struct(">Bqq")
 SCRUB = struct.Struct(">Bqqq")
+UNCOMPARED = struct.Struct(">Bi")
 
 _PREFIX = b"part/"
 _OFFSET = struct.Struct(">q")
@@ -113,6 +116,9 @@ class Keys:
 
     def inferred_start(self) -> bytes:
         return self.prefix + b"g"
+
+    def uncompared_epoch(self) -> bytes:
+        return self.prefix + b"u"
 
     def end_of(self, kind: bytes) -> bytes:
         """Return an exclusive upper bound for all keys of one kind."""
@@ -243,6 +249,25 @@ def read_torn_tail(store: KVStore, keys: Keys) -> str | None:
     """Return the stored reason why records may be missing at the end of the log, or None."""
     stored = store.get(keys.torn_tail())
     return None if stored is None else stored.decode()
+
+
+def put_uncompared_epoch(batch: WriteBatch, keys: Keys, leader_epoch: LeaderEpoch) -> None:
+    batch.put(keys.uncompared_epoch(), UNCOMPARED.pack(VERSION, leader_epoch))
+
+
+def read_uncompared_epoch(store: KVStore, keys: Keys) -> LeaderEpoch:
+    """Return the last leader epoch in which this log was eligible, but too damaged to be compared with a leader's, or 0."""
+    stored = store.get(keys.uncompared_epoch())
+    leader_epoch: LeaderEpoch = UNCOMPARED.unpack(stored)[1] if stored is not None else 0
+    return leader_epoch
+
+
+def delete_for_rebuild(batch: WriteBatch, store: KVStore, keys: Keys) -> None:
+    """Add the deletion of a partition's keys to `batch`. Those about earlier damage stay, because no segment records it."""
+    batch.delete_range(*keys.everything())
+    for key in (keys.torn_tail(), keys.uncompared_epoch()):
+        if (stored := store.get(key)) is not None:
+            batch.put(key, stored)
 
 
 def put_segment(batch: WriteBatch, keys: Keys, base_offset: Offset, value: SegmentRecord) -> None:

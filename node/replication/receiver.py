@@ -388,9 +388,7 @@ class ReplicaReceiver:
         match section.WhichOneof("refusal"):
             case "diverging":
                 partition.follower.on_diverging(
-                    section.leader_epoch,
-                    DivergingEpoch(section.diverging.epoch, section.diverging.end_offset),
-                    has_missed_comparison=self._replicas.repairs.has_missed_comparison(partition),
+                    section.leader_epoch, DivergingEpoch(section.diverging.epoch, section.diverging.end_offset)
                 )
                 log_format = "%s: log cut to offset %d to match the leader"
                 self._summary.add([("cuts", "to match their leader")], log_format, partition.tp, partition.log_end_offset)

@@ -12,7 +12,7 @@ from quorumlog.metadata.image import Image, PartitionState
 from quorumlog.partitions.partition import Partition, ReplicaRole
 from quorumlog.partitions.results import Damage
 from quorumlog.wire.errors import ClusterError, ErrorCode
-from quorumlog.wire.ids import LeaderEpoch, NodeId, TopicIdPartition
+from quorumlog.wire.ids import LeaderEpoch, NodeId
 
 from .effects import Effects, PartitionListener
 
@@ -40,16 +40,14 @@ class Repairs(PartitionListener):
         self._refused: set[Partition] = set()  # the controller has not excluded them after a report
         self._cleared: dict[Partition, tuple[Damage, LeaderEpoch]] = {}  # a truncation there, in that epoch, loses nothing
         self._requested: set[Partition] = set()  # their leaders have a request: may the log be truncated?
-        self._damaged_in_elr: set[TopicIdPartition] = set()  # by key, because a repaired partition is opened again
         effects.subscribe(self)
 
     def on_damaged(self, partition: Partition) -> None:
         """Repair this replica, or report once that it must not count as complete."""
         damage = partition.damage
         assert damage is not None, partition.tp
-        state = self._state_of(partition)
-        if damage.is_certain and state is not None and self._node_id in state.elr:
-            self._damaged_in_elr.add((partition.topic_id, partition.tp.partition))
+        if damage.is_certain and self._is_in_elr(partition):  # a leader may stop waiting for this log before it is repaired
+            partition.follower.note_missed_comparison(partition.leader_epoch)
         if self.may_repair(partition):
             self._reported.pop(partition, None)  # if it counts as complete again, the damage is reported again
             if self.is_cleared(partition):
@@ -115,14 +113,6 @@ class Repairs(PartitionListener):
     def is_cleared(self, partition: Partition) -> bool:
         return self._cleared.get(partition) == (partition.damage, partition.leader_epoch)
 
-    def has_missed_comparison(self, partition: Partition) -> bool:
-        """Return whether this replica was eligible but damaged after an outage, and has not been in sync since.
-
-        The leader may then have stopped waiting for its log, although it has the last copies of committed records.
-        """
-        was_damaged_in_elr = (partition.topic_id, partition.tp.partition) in self._damaged_in_elr
-        return was_damaged_in_elr and not partition.replica.is_log_confirmed
-
     def other_complete_replicas(self, partition: Partition) -> list[NodeId]:
         """Return the other members of the ISR and the ELR."""
         state = self._state_of(partition)
@@ -146,6 +136,10 @@ class Repairs(PartitionListener):
 
     def _state_of(self, partition: Partition) -> PartitionState | None:
         return None if self.image is None else self.image.partition(partition.tp.topic, partition.tp.partition)
+
+    def _is_in_elr(self, partition: Partition) -> bool:
+        state = self._state_of(partition)
+        return state is not None and self._node_id in state.elr and not partition.status.is_retired
 
     def _begin(self, partition: Partition) -> None:
         """Request the leader's permission to truncate.

@@ -12,13 +12,13 @@ from ..journal.replay import replay_journal
 from ..keys import (
     Checkpoint,
     Keys,
+    delete_for_rebuild,
     is_inferred_start,
     put_checkpoint,
     put_log_start,
     put_torn_tail,
     read_checkpoint,
     read_log_start,
-    read_torn_tail,
 )
 from ..results import CommittedRecord
 from ..settings import PartitionSettings
@@ -76,9 +76,7 @@ def _rebuild_log(location: Location, config: TopicConfig, wall_ms: int) -> Recov
     was_inferred = is_inferred_start(location.store, location.keys, start_offset)
     committed = _last_committed(location)
     batch = WriteBatch()
-    batch.delete_range(*location.keys.everything())
-    if (torn_tail := read_torn_tail(location.store, location.keys)) is not None:
-        put_torn_tail(batch, location.keys, torn_tail)
+    delete_for_rebuild(batch, location.store, location.keys)
     store = _StartKeeper(location.store, location.keys, start_offset)
     store.write(batch)
     scanned = Location(location.tp, location.disk, location.directory, store, location.keys)

@@ -38,13 +38,13 @@ from ..keys import (
     Checkpoint,
     CompactionRecord,
     SegmentRecord,
+    delete_for_rebuild,
     is_inferred_start,
     put_checkpoint,
     put_compaction,
     put_inferred_start,
     put_log_start,
     put_segment,
-    put_torn_tail,
     read_checkpoint,
     read_compaction,
     read_log_start,
@@ -198,9 +198,7 @@ class _Recovery:
         if next(iter(store.scan(*everything)), None) is None:  # deleting an empty range would still slow down later reads
             return
         batch = WriteBatch()
-        batch.delete_range(*everything)
-        if self.torn_tail is not None:
-            put_torn_tail(batch, self.at.keys, self.torn_tail)
+        delete_for_rebuild(batch, store, self.at.keys)
         store.write(batch)
         self.derived.epochs.truncate(0, WriteBatch())
         self.derived.aborted.truncate(0, WriteBatch())

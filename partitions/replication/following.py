@@ -10,7 +10,7 @@ from quorumlog.wire.ids import LeaderEpoch, Offset
 
 from ..checks.admission import Overlap, validate_fetched_batches
 from ..dedup.fetched import FetchedIds
-from ..keys import is_inferred_start, put_log_start
+from ..keys import is_inferred_start, put_log_start, put_uncompared_epoch, read_uncompared_epoch
 from ..log.log import Log
 from ..log.scan import DamagedBatch
 from ..results import CommittedRecord, Damage, DivergingEpoch, EarlierProducers, FollowerPosition, ReplicaRole
@@ -116,15 +116,26 @@ class Follower:
         log.store.write(batch)
         return has_all
 
-    def on_diverging(self, leader_epoch: LeaderEpoch, diverging: DivergingEpoch, *, has_missed_comparison: bool = False) -> None:
+    def note_missed_comparison(self, leader_epoch: LeaderEpoch) -> None:
+        """Durably record that a leader may continue from this epoch on without having compared its log with this one.
+
+        This log may have the last copies of committed records, so `on_diverging` then truncates none of an earlier epoch.
+        """
+        log = self._log
+        if leader_epoch > read_uncompared_epoch(log.store, log.keys):
+            batch = WriteBatch()
+            put_uncompared_epoch(batch, log.keys, leader_epoch)
+            log.store.write(batch)
+            log.store.sync()
+
+    def on_diverging(self, leader_epoch: LeaderEpoch, diverging: DivergingEpoch) -> None:
         """Truncate the log to the point of divergence that the leader has reported (KIP-101, KIP-595).
 
         The caller then sends the new position, because several rounds may be needed; `log/epochs.py` has an example. Once batches
         were fetched in this epoch the logs match, so a late response to an older position is ignored. Raises ClusterError.
 
         Committed records are never truncated here. Raises CommittedRecordsDiverge; the caller must save them, and then call
-        `discard_from`. With `has_missed_comparison`, the leader has continued after an outage without seeing this log, so all
-        its records count as committed.
+        `discard_from`.
         """
         status = self._status
         log = self._log
@@ -133,8 +144,7 @@ class Follower:
             return
         own_epoch, own_end = log.epochs.end_of(diverging.epoch, log.end_offset)
         offset = own_end if own_epoch != diverging.epoch else min(own_end, diverging.end_offset)
-        first_discarded = max(offset, log.start_offset)
-        if self._may_be_committed(first_discarded) or (has_missed_comparison and first_discarded < log.end_offset):
+        if self._may_be_committed(max(offset, log.start_offset)):
             raise CommittedRecordsDiverge(offset)
         self.discard_from(offset)
         status.check_undamaged()
@@ -206,11 +216,17 @@ class Follower:
         """Return whether this log has a record at `offset` that may be committed, although the leader lacks it.
 
         The high watermark lags behind the commits, most of all after a crash. Only a clean election proves that the leader has
-        the later ones.
+        the later ones, and after an outage only together with the comparison of the logs.
         """
         log = self._log
-        precedes_unclean_election = offset < log.end_offset and 0 <= log.epochs.epoch_at(offset) < self._status.unclean_epoch
-        return offset < self._replica.high_watermark or precedes_unclean_election
+        if offset < self._replica.high_watermark:
+            return True
+        if offset >= log.end_offset:
+            return False
+        epoch = log.epochs.epoch_at(offset)
+        precedes_missed_comparison = 0 <= epoch < read_uncompared_epoch(log.store, log.keys)
+        precedes_unclean_election = 0 <= epoch < self._status.unclean_epoch
+        return precedes_missed_comparison or precedes_unclean_election
 
     def _truncate_at_damage(self) -> None:
         try:

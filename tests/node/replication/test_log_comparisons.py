@@ -199,16 +199,22 @@ async def two_older_disks_are_in_sync_first(cluster):
     await asyncio.sleep(12)  # the leader stops waiting for node 4
     assert state_of(cluster).isr == (2, 3)
     assert cluster[4].partition("t").damage is not None
-    for node_id in older_disks:
-        cluster.network.heal_link(node_id, 4)
-        cluster.network.heal_link(4, node_id)
-    await asyncio.sleep(20)
 
 
-def test_a_replica_whose_repair_outlasts_the_comparison_sets_its_end_aside(tmp_path):
+@pytest.mark.parametrize("interruption", ["none", "crash", "rebuild"])
+def test_a_replica_whose_repair_outlasts_the_comparison_sets_its_end_aside(interruption, tmp_path):
     async def main():
         async with cluster_of(4, leader_rebalance_interval_s="0", journal_bytes="0") as cluster:
             await two_older_disks_are_in_sync_first(cluster)
+            if interruption != "none":
+                await kill(cluster, 4)
+                if interruption == "rebuild":
+                    rebuild(cluster[4]._disk, cluster[4]._store, wall_ms=1000)
+                await cluster[4].start()
+            for node_id in (2, 3):
+                cluster.network.heal_link(node_id, 4)
+                cluster.network.heal_link(4, node_id)
+            await asyncio.sleep(20)
             assert (state_of(cluster).isr, served(cluster), set_aside(cluster[4], tmp_path)) == ((2, 3, 4), EARLY, LATE)
 
     run(main())

@@ -40,7 +40,7 @@ OUTAGES: tuple[Mutant, ...] = (
         "truncates-after-a-missed-comparison",
         "A replica that was under repair during the comparison saves all that it truncates.",
         "Two disks that have gone back in time, and a corrupt batch on the third.",
-        edit("quorumlog.node.replication.repairs:Repairs.has_missed_comparison", ("return was_damaged_in_elr", "return False")),
+        edit("quorumlog.partitions.replication.following:Follower._may_be_committed", ("precedes_missed_comparison or ", "")),
     ),
     _in_unit_test(
         "appends-before-the-comparison",

@@ -51,7 +51,7 @@ UNIT_TESTS = {
         "node/replication/test_log_comparisons.py::test_an_unclean_election_sets_aside_what_no_checkpoint_covers"
     ),
     "truncates-after-a-missed-comparison": (
-        "node/replication/test_log_comparisons.py::test_a_replica_whose_repair_outlasts_the_comparison_sets_its_end_aside"
+        "node/replication/test_log_comparisons.py::test_a_replica_whose_repair_outlasts_the_comparison_sets_its_end_aside[crash]"
     ),
     "truncates-hidden-last-copies": (
         "node/replication/test_log_comparisons.py::test_batches_behind_a_torn_tail_are_set_aside_if_an_older_disk_leads[0]"
