@@ -120,6 +120,10 @@ class Keys:
     def uncompared_epoch(self) -> bytes:
         return self.prefix + b"u"
 
+    def of_past_damage(self) -> tuple[bytes, ...]:
+        """Return the keys that record earlier damage. A rebuild must keep them, because the segments do not show it."""
+        return self.torn_tail(), self.uncompared_epoch()
+
     def end_of(self, kind: bytes) -> bytes:
         """Return an exclusive upper bound for all keys of one kind."""
         return self.prefix + bytes([kind[0] + 1])
@@ -263,9 +267,9 @@ def read_uncompared_epoch(store: KVStore, keys: Keys) -> LeaderEpoch:
 
 
 def delete_for_rebuild(batch: WriteBatch, store: KVStore, keys: Keys) -> None:
-    """Add the deletion of a partition's keys to `batch`. Those about earlier damage stay, because no segment records it."""
+    """Add the deletion of a partition's keys to `batch`, except for those that record earlier damage."""
     batch.delete_range(*keys.everything())
-    for key in (keys.torn_tail(), keys.uncompared_epoch()):
+    for key in keys.of_past_damage():
         if (stored := store.get(key)) is not None:
             batch.put(key, stored)
 

@@ -3,18 +3,20 @@
 That is necessary if a partition has two histories: after an unclean election, or after a leader whose disk had gone back in time
 has committed new records. The log is truncated only when the copy is durable. Until then the replica does not follow.
 
-The valid batches behind a torn tail that no replica can fill are saved there, too: nobody knows whether they were committed.
+The valid batches behind damage that no replica can repair are saved there, too: nobody knows whether they were committed.
 """
 
 import asyncio
 import logging
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from contextlib import closing
 from dataclasses import dataclass
 
 from quorumlog.host.ports import Clock, Disk, StorageError, Worker
-from quorumlog.partitions.log.segment import Segment, file_name
+from quorumlog.partitions.log.scan import LocatedBatch
+from quorumlog.partitions.log.segment import Segment, base_offset_of, file_name
 from quorumlog.partitions.log.stored import batches_beyond_end
+from quorumlog.partitions.log.survey import StoredSegment
 from quorumlog.partitions.log.truncation import end_before
 from quorumlog.partitions.partition import Partition, ReplicaRole
 from quorumlog.wire.ids import LeaderEpoch, Offset
@@ -56,6 +58,15 @@ class _Divergence:
     offset: Offset
     leader_epoch: LeaderEpoch
     truncations: int
+
+
+@dataclass(slots=True)
+class _Span:
+    """A range of bytes in a segment's file."""
+
+    segment: StoredSegment
+    start: int
+    end: int
 
 
 class DivergedLogs:
@@ -111,21 +122,26 @@ class DivergedLogs:
     def save_behind_torn_tail(self, partition: Partition, leader_epoch: LeaderEpoch) -> None:
         """Durably copy the valid batches behind a torn tail, which are those of a few seconds. Blocks. Raises StorageError."""
         log = partition.log
-        name = diverged_name(log.directory, log.end_offset, leader_epoch)
-        directory = f"{STRAYS_DIRECTORY}/{name}"
-        runs: dict[Offset, list[bytes]] = {}  # consecutive batches, by their first offset
-        next_offset = -1
-        for segment, batch in batches_beyond_end(log):
-            if batch.header.base_offset != next_offset:
-                run = runs[batch.header.base_offset] = []
-            run.append(segment.read(batch.position, batch.header.size))
-            next_offset = batch.header.next_offset
-        self._disk.make_directory(directory)
-        for base_offset, run in runs.items():
-            self._disk.write_atomic(f"{directory}/{file_name(base_offset)}", b"".join(run))
         reason = f"no replica had the batch at offset {log.end_offset} after a crash, and the later ones may have been committed"
-        note_reasons(self._disk, {name: reason}, self._clock.wall_ms())
-        logger.error("%s: %s; they are moved to %s", partition.tp, reason, directory)
+        self.save_hidden_batches(partition, leader_epoch, batches_beyond_end(log), reason)
+
+    def save_hidden_batches(
+        self, partition: Partition, leader_epoch: LeaderEpoch, batches: Iterable[tuple[StoredSegment, LocatedBatch]], reason: str
+    ) -> None:
+        """Durably copy these batches, which lie behind the damage of the partition's log. Blocks. Raises StorageError.
+
+        Each run of consecutive batches becomes a log of its own, because a gap may have held the end of a transaction.
+        """
+        runs = _consecutive_runs(batches)
+        names = {offset: diverged_name(partition.log.directory, offset, leader_epoch) for offset in runs}
+        for offset, name in reversed(names.items()):  # in this order, a saved run shows that all later ones are saved
+            if not self._is_saved(name):
+                content = b"".join(span.segment.read(span.start, span.end - span.start) for span in runs[offset])
+                self._disk.make_directory(f"{STRAYS_DIRECTORY}/{name}")
+                self._disk.write_atomic(f"{STRAYS_DIRECTORY}/{name}/{file_name(offset)}", content)
+                logger.error("%s: %s; they are moved to %s/%s", partition.tp, reason, STRAYS_DIRECTORY, name)
+        if names:
+            note_reasons(self._disk, dict.fromkeys(names.values(), reason), self._clock.wall_ms())
 
     async def close(self) -> None:
         self._is_closing = True
@@ -160,7 +176,7 @@ class DivergedLogs:
         log = partition.log
         offset = max(divergence.offset, log.start_offset)
         name = diverged_name(log.directory, offset, divergence.leader_epoch)
-        if self._disk.exists(f"{STRAYS_DIRECTORY}/{name}"):  # the last process has ended before the truncation
+        if self._is_saved(name):  # the last process has ended before the truncation
             return
         first, *later = log.segments[log.segments.index(log.segment_at(offset)) :]
         kept = end_before(first, log.index, offset, at_damage=True)
@@ -176,6 +192,8 @@ class DivergedLogs:
         self._disk.sync_directory(INCOMPLETE_PATH)
         reason = f"leader {partition.leader_id} lacked the committed records from offset {offset} on"
         note_reasons(self._disk, {name: reason}, self._clock.wall_ms())
+        if self._disk.exists(f"{STRAYS_DIRECTORY}/{name}"):  # a crash in `save_hidden_batches` has left it without a segment
+            self._disk.delete(f"{STRAYS_DIRECTORY}/{name}")
         self._disk.rename(INCOMPLETE_PATH, f"{STRAYS_DIRECTORY}/{name}")
         logger.error("%s: %s; they are moved to %s/%s", partition.tp, reason, STRAYS_DIRECTORY, name)
 
@@ -195,6 +213,10 @@ class DivergedLogs:
                 await self._worker.run(target.sync)
                 self._check_current(divergence)
 
+    def _is_saved(self, name: str) -> bool:
+        """Return whether `stray/` has a directory of this name with a segment."""
+        return any(base_offset_of(file) is not None for file in self._disk.list(f"{STRAYS_DIRECTORY}/{name}"))
+
     def _check_current(self, divergence: _Divergence) -> None:
         """Raise _Outdated unless the partition still follows the same leader, with the same log."""
         partition = divergence.partition
@@ -202,3 +224,19 @@ class DivergedLogs:
         is_same_log = partition.log.truncations == divergence.truncations and partition.damage is None
         if self._is_closing or not is_following or not is_same_log:
             raise _Outdated
+
+
+def _consecutive_runs(batches: Iterable[tuple[StoredSegment, LocatedBatch]]) -> dict[Offset, list[_Span]]:
+    """Split the batches wherever some are lost between them, and return the place of each run by its first offset."""
+    runs: dict[Offset, list[_Span]] = {}
+    run: list[_Span] = []
+    next_offset = -1
+    for segment, batch in batches:
+        if run and run[-1].segment is segment and run[-1].end == batch.position:
+            run[-1].end = batch.end
+        else:
+            if batch.header.base_offset != next_offset:
+                run = runs[batch.header.base_offset] = []
+            run.append(_Span(segment, batch.position, batch.end))
+        next_offset = batch.header.next_offset
+    return runs

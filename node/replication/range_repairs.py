@@ -17,20 +17,20 @@ import asyncio
 import logging
 from collections.abc import Callable
 from dataclasses import dataclass, field
-from functools import partial
 
 from quorumlog.host.ports import Clock, Disk, Peers, StorageError
 from quorumlog.partitions.log.patching import PATCHED_PATH
 from quorumlog.partitions.log.scan import LocatedBatch
-from quorumlog.partitions.log.stored import OFFSET_MAX, batches_beyond_end, last_committed_below, stored_segment_at, survey_start
+from quorumlog.partitions.log.stored import OFFSET_MAX, last_committed_below, stored_segment_at, survey_start
 from quorumlog.partitions.partition import Partition
-from quorumlog.partitions.results import CommittedRecord, CorruptRange, Damage
+from quorumlog.partitions.results import CorruptRange, Damage
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import Offset
 
 from ..retry import pause_after
 from ..tasks import Tasks, cancel_and_wait, wait_at_most
 from .effects import PartitionListener
+from .hidden_batches import HiddenBatches
 from .range_server import METHOD, RangeServer, in_steps
 from .range_sources import RangeSources
 from .remembered_corruption import RememberedCorruption
@@ -82,6 +82,7 @@ class RangeRepairs(PartitionListener):
         self._server = RangeServer(replicas)
         self._sources = RangeSources(replicas, peers, self._server)
         self._patcher = SegmentPatcher(replicas, self._sources, clock, has_room=has_room)
+        self._hidden_batches = HiddenBatches(replicas, self._sources, has_room=has_room)
         self._remembered = RememberedCorruption(disk)
         self._repairs: dict[Partition, _Repair] = {}
         self._fruitless: dict[Partition, tuple[Offset, int]] = {}  # the offset of the last such survey, and their number
@@ -314,7 +315,9 @@ class RangeRepairs(PartitionListener):
         """
         version = partition.log.version
         end = max(partition.log_end_offset, first.start_offset + 1)
-        committed = last_committed_below(partition.log, end, partition.high_watermark)
+        may_all_be_committed = partition.follower.may_leader_lack_commits_of(partition.log.epochs.latest)
+        committed_end = partition.log_end_offset if may_all_be_committed else partition.high_watermark
+        committed = last_committed_below(partition.log, end, committed_end)
         for node in self._replicas.repairs.other_complete_replicas(partition):
             if await self._sources.has_intact(node, partition, first.start_offset, end, committed=committed):
                 if partition.status.is_retired or partition.log.version != version:
@@ -356,33 +359,12 @@ class RangeRepairs(PartitionListener):
             if not may_repair:
                 raise NotPatched(problem)
             if damage.hides_batches and not damage.is_certain:
-                await self._secure_hidden_batches(partition, damage, valid_end, committed, problem)
+                await self._hidden_batches.secure_behind_torn_tail(partition, damage, valid_end, committed, problem)
             elif not await self._sources.has_intact(leader, partition, damage.offset, valid_end, committed=committed):
                 raise NotPatched(problem)
+            elif _is_patchable(partition):
+                await self._hidden_batches.secure_behind_corruption(partition, damage, committed, problem)
         repairs.clear_for_truncation(partition, damage, leader_epoch)
-
-    async def _secure_hidden_batches(
-        self, partition: Partition, damage: Damage, valid_end: Offset, committed: CommittedRecord | None, problem: str
-    ) -> None:
-        """Return when the valid batches behind a torn tail may be truncated. Raises NotPatched or Outdated.
-
-        They go to `stray/` first if they may be committed although the leader lacks them. That leader can never fill the tear.
-        """
-        leader_epoch = partition.leader_epoch
-        is_intact_at_leader = partial(self._sources.has_intact, partition.leader_id, partition, damage.offset, valid_end)
-        if partition.status.is_retired or partition.damage != damage:
-            raise Outdated
-        # Only a second in-sync replica after clean elections shows that the leader has all committed records.
-        if len(partition.isr) == 1 or partition.status.unclean_epoch > max(0, partition.log.epochs.latest):
-            for _, batch in batches_beyond_end(partition.log):
-                committed = CommittedRecord(batch.header.leader_epoch, batch.header.next_offset - 1)
-        if not await is_intact_at_leader(committed=None, accepts_given_up=True):
-            raise NotPatched(problem)
-        if await is_intact_at_leader(committed=committed):
-            return
-        if partition.status.is_retired or partition.damage != damage:
-            raise Outdated
-        self._replicas.diverged_logs.save_behind_torn_tail(partition, leader_epoch)
 
     async def _patch_damage(self, repair: _Repair, damage: Damage) -> None:
         """Repair the segment in which recovery has stopped, and open the log again. Raises NotPatched or Outdated."""

@@ -46,7 +46,8 @@ class Repairs(PartitionListener):
         """Repair this replica, or report once that it must not count as complete."""
         damage = partition.damage
         assert damage is not None, partition.tp
-        if damage.is_certain and self._is_in_elr(partition):  # a leader may stop waiting for this log before it is repaired
+        if (damage.is_certain or damage.hides_batches) and self._is_in_elr(partition):
+            # A leader may stop waiting for this log before it is repaired.
             partition.follower.note_missed_comparison(partition.leader_epoch)
         if self.may_repair(partition):
             self._reported.pop(partition, None)  # if it counts as complete again, the damage is reported again

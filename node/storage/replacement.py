@@ -96,7 +96,7 @@ def _salvaged_keys(disk: Disk, salvaged: SalvagedStore) -> WriteBatch:
             continue
         tp, topic_id = owner
         keys = Keys(topic_id, tp.partition)
-        values[keys.torn_tail()] = salvaged.get(keys.torn_tail())
+        values |= {key: salvaged.get(key) for key in keys.of_past_damage()}
         values[keys.swap] = salvaged.get_exact(keys.swap)  # an outdated one would delete segments
         values[keys.log_start] = salvaged.get_exact(keys.log_start) or _harmless_start(disk, name, salvaged.get(keys.log_start))
     return WriteBatch([("put", key, value) for key, value in values.items() if value is not None])

@@ -119,7 +119,7 @@ class Follower:
     def note_missed_comparison(self, leader_epoch: LeaderEpoch) -> None:
         """Durably record that a leader may continue from this epoch on without having compared its log with this one.
 
-        This log may have the last copies of committed records, so `on_diverging` then truncates none of an earlier epoch.
+        This log may have the last copies of committed records, so those of earlier epochs are saved before a truncation.
         """
         log = self._log
         if leader_epoch > read_uncompared_epoch(log.store, log.keys):
@@ -127,6 +127,15 @@ class Follower:
             put_uncompared_epoch(batch, log.keys, leader_epoch)
             log.store.write(batch)
             log.store.sync()
+
+    def may_leader_lack_commits_of(self, epoch: LeaderEpoch) -> bool:
+        """Return whether the leader may lack records that were committed in this leader epoch.
+
+        A clean election proves that it has them all, but after an outage only together with the comparison of the logs.
+        """
+        precedes_missed_comparison = 0 <= epoch < read_uncompared_epoch(self._log.store, self._log.keys)
+        precedes_unclean_election = 0 <= epoch < self._status.unclean_epoch
+        return precedes_missed_comparison or precedes_unclean_election
 
     def on_diverging(self, leader_epoch: LeaderEpoch, diverging: DivergingEpoch) -> None:
         """Truncate the log to the point of divergence that the leader has reported (KIP-101, KIP-595).
@@ -215,18 +224,12 @@ class Follower:
     def _may_be_committed(self, offset: Offset) -> bool:
         """Return whether this log has a record at `offset` that may be committed, although the leader lacks it.
 
-        The high watermark lags behind the commits, most of all after a crash. Only a clean election proves that the leader has
-        the later ones, and after an outage only together with the comparison of the logs.
+        The high watermark lags behind the commits, most of all after a crash.
         """
         log = self._log
         if offset < self._replica.high_watermark:
             return True
-        if offset >= log.end_offset:
-            return False
-        epoch = log.epochs.epoch_at(offset)
-        precedes_missed_comparison = 0 <= epoch < read_uncompared_epoch(log.store, log.keys)
-        precedes_unclean_election = 0 <= epoch < self._status.unclean_epoch
-        return precedes_missed_comparison or precedes_unclean_election
+        return offset < log.end_offset and self.may_leader_lack_commits_of(log.epochs.epoch_at(offset))
 
     def _truncate_at_damage(self) -> None:
         try:

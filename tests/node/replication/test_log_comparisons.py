@@ -180,41 +180,22 @@ def test_batches_behind_a_torn_tail_are_set_aside_if_an_older_disk_leads(checkpo
     on_three_nodes(script)
 
 
-async def two_older_disks_are_in_sync_first(cluster):
-    """Nodes 2 and 3 return from an outage without LATE. Node 4 has it above its high watermark, but is damaged and cut off."""
-    await cluster.create("t", [2, 3, 4], settings={"min.insync.replicas": "2", "retention.ms": "-1"})
-    await write(cluster, EARLY)
-    older_disks = {node_id: copy.deepcopy((cluster[node_id]._disk, cluster[node_id]._store)) for node_id in (2, 3)}
-    await write(cluster, LATE)
-    await asyncio.sleep(3)
-    keys, early_batch = cluster[4].partition("t").log.keys, place_of(cluster[4], 2)
-    await kill(cluster, 2, 3, 4)
-    forget_high_watermark(cluster[4]._store, keys)
-    cluster[4]._disk.corrupt(*early_batch)
-    for node_id, disk in older_disks.items():
-        put_disk(cluster[node_id], disk)
-        cluster.network.cut_both(node_id, 4)
-    for node_id in (3, 4, 2):
-        await cluster[node_id].start()
-    await asyncio.sleep(12)  # the leader stops waiting for node 4
-    assert state_of(cluster).isr == (2, 3)
-    assert cluster[4].partition("t").damage is not None
+@pytest.mark.parametrize("lost", [(0,), (0, 2)], ids=["one", "two"])
+def test_hidden_batches_are_set_aside_if_the_leader_is_alone(lost, tmp_path):
+    async def script(cluster):
+        older_disk = await older_disk_of_node_2(cluster)
+        await write(cluster, LATE)
+        places = [place_of(cluster[3], len(EARLY) + index) for index in lost]
+        await kill(cluster, 2, 3)
+        for place in places:
+            cluster[3]._disk.corrupt(*place)
+        await cluster.configure(2, "t", ALONE)
+        put_disk(cluster[2], older_disk)
+        await cluster[2].start()
+        await asyncio.sleep(12)
+        assert (state_of(cluster).isr, state_of(cluster).elr) == ((2,), ())
+        await start_and_catch_up(cluster, 3)
+        valid = [value for index, value in enumerate(LATE) if index not in lost]
+        assert (state_of(cluster).isr, set_aside(cluster[3], tmp_path)) == ((2, 3), valid)
 
-
-@pytest.mark.parametrize("interruption", ["none", "crash", "rebuild"])
-def test_a_replica_whose_repair_outlasts_the_comparison_sets_its_end_aside(interruption, tmp_path):
-    async def main():
-        async with cluster_of(4, leader_rebalance_interval_s="0", journal_bytes="0") as cluster:
-            await two_older_disks_are_in_sync_first(cluster)
-            if interruption != "none":
-                await kill(cluster, 4)
-                if interruption == "rebuild":
-                    rebuild(cluster[4]._disk, cluster[4]._store, wall_ms=1000)
-                await cluster[4].start()
-            for node_id in (2, 3):
-                cluster.network.heal_link(node_id, 4)
-                cluster.network.heal_link(4, node_id)
-            await asyncio.sleep(20)
-            assert (state_of(cluster).isr, served(cluster), set_aside(cluster[4], tmp_path)) == ((2, 3, 4), EARLY, LATE)
-
-    run(main())
+    on_three_nodes(script)

@@ -21,7 +21,15 @@ from quorumlog.node.storage.lone_metadata import with_found_topics
 from quorumlog.node.storage.opening import open_storage
 from quorumlog.node.storage.remains import FoundTopic
 from quorumlog.node.storage.shard_counts import fitting_count
-from quorumlog.partitions.keys import Keys, put_log_start, put_swap, read_log_start, read_torn_tail
+from quorumlog.partitions.keys import (
+    Keys,
+    put_log_start,
+    put_swap,
+    put_uncompared_epoch,
+    read_log_start,
+    read_torn_tail,
+    read_uncompared_epoch,
+)
 from quorumlog.partitions.log.rebuild import rebuild
 from quorumlog.partitions.partition import Partition
 from quorumlog.raft.identity import format_quorum, read_identity
@@ -160,6 +168,14 @@ def test_readable_keys_are_salvaged_without_a_manifest(tmp_path):
     with open_storage(str(data_dir)) as (_, store):
         assert (read_identity(store).voters, read_identity(store).generation) == ((1, 2, 3), 2)
         assert read_log_start(store, KEYS) == 1
+
+
+def test_a_missed_comparison_is_salvaged(tmp_path):
+    data_dir = crashed_node(tmp_path, [1, 2, 3], lambda batch: put_uncompared_epoch(batch, KEYS, LEADER_EPOCH + 1))
+    DAMAGES["manifest"](data_dir / "store")
+    rebuilt(data_dir)
+    with open_storage(str(data_dir)) as (_, store):
+        assert read_uncompared_epoch(store, KEYS) == LEADER_EPOCH + 1
 
 
 def test_keys_that_may_be_outdated_delete_no_segment(tmp_path):

@@ -2,6 +2,7 @@
 
 from .mutant import Edit, Mutant, edit
 
+HIDDEN_BATCHES = "quorumlog.node.replication.hidden_batches"
 HANDOVERS = "quorumlog.node.replication.handovers:Handovers"
 DIVERGED = "quorumlog.node.replication.diverged_logs:DivergedLogs"
 LEADER = "quorumlog.partitions.replication.leading:Leader"
@@ -40,7 +41,16 @@ OUTAGES: tuple[Mutant, ...] = (
         "truncates-after-a-missed-comparison",
         "A replica that was under repair during the comparison saves all that it truncates.",
         "Two disks that have gone back in time, and a corrupt batch on the third.",
-        edit("quorumlog.partitions.replication.following:Follower._may_be_committed", ("precedes_missed_comparison or ", "")),
+        edit(
+            "quorumlog.partitions.replication.following:Follower.may_leader_lack_commits_of",
+            ("precedes_missed_comparison or ", ""),
+        ),
+    ),
+    _in_unit_test(
+        "truncates-last-copies-behind-corruption",
+        "A replica that has missed the comparison saves the valid batches behind a corrupt range that nobody can fill.",
+        "Two disks that have gone back in time, and on the third a corrupt batch that they lack.",
+        edit(f"{HIDDEN_BATCHES}:HiddenBatches.secure_behind_corruption", ("committed=last", "committed=None")),
     ),
     _in_unit_test(
         "appends-before-the-comparison",
@@ -58,13 +68,16 @@ OUTAGES: tuple[Mutant, ...] = (
         "forgets-an-unclean-election",
         "After an unclean election, a follower saves all that it truncates.",
         "Commits after the last checkpoint of a crashed leader.",
-        edit("quorumlog.partitions.replication.following:Follower._may_be_committed", (" or precedes_unclean_election", "")),
+        edit(
+            "quorumlog.partitions.replication.following:Follower.may_leader_lack_commits_of",
+            (" or precedes_unclean_election", ""),
+        ),
     ),
     _in_unit_test(
         "truncates-hidden-last-copies",
         "Valid batches behind a torn tail are saved if a leader without followers lacks them.",
         "A disk that has gone back in time, and a corrupt batch beyond the other replica's checkpoint.",
-        edit("quorumlog.node.replication.range_repairs:RangeRepairs._secure_hidden_batches", ("len(partition.isr) == 1 or ", "")),
+        edit(f"{HIDDEN_BATCHES}:_may_have_last_copies", ("len(partition.isr) == 1 or ", "")),
     ),
     _in_unit_test(
         "takes-lost-segments-for-deleted",

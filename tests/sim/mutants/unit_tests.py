@@ -51,10 +51,13 @@ UNIT_TESTS = {
         "node/replication/test_log_comparisons.py::test_an_unclean_election_sets_aside_what_no_checkpoint_covers"
     ),
     "truncates-after-a-missed-comparison": (
-        "node/replication/test_log_comparisons.py::test_a_replica_whose_repair_outlasts_the_comparison_sets_its_end_aside[crash]"
+        "node/replication/test_missed_comparisons.py::test_a_repaired_replica_sets_its_end_aside[crash]"
+    ),
+    "truncates-last-copies-behind-corruption": (
+        "node/replication/test_missed_comparisons.py::test_the_batches_around_a_lost_one_are_set_aside[damage-idle]"
     ),
     "truncates-hidden-last-copies": (
-        "node/replication/test_log_comparisons.py::test_batches_behind_a_torn_tail_are_set_aside_if_an_older_disk_leads[0]"
+        "node/replication/test_log_comparisons.py::test_hidden_batches_are_set_aside_if_the_leader_is_alone[one]"
     ),
     "takes-lost-segments-for-deleted": "node/replication/test_lost_segments.py::test_a_lost_first_segment_is_no_deletion[True-1]",
     "commits-during-a-handover": (
