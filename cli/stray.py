@@ -3,6 +3,7 @@
 import time
 from collections.abc import Sequence
 from dataclasses import asdict
+from itertools import pairwise
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -81,7 +82,7 @@ def restore(directories: Sequence[Path], target: str, partitions: int | None, bo
 
     Give one DIRECTORY for each partition of one topic; copy those of other nodes to this machine first. Records keep their
     partition, order, timestamp, key and headers, but not their offsets. Records of aborted transactions are left out. The last
-    records may never have been acknowledged.
+    records may never have been acknowledged. If a damaged log was set aside in several parts, give them all.
 
     The new topic keeps its records forever, until you change retention.ms. If the command fails, delete the topic and repeat it.
     """
@@ -115,7 +116,7 @@ def restore(directories: Sequence[Path], target: str, partitions: int | None, bo
 
 
 def _opened(directories: Sequence[Path]) -> "list[StrayRecords]":
-    """Open the stray logs in the directories. Raises ClickException if they are unreadable or do not belong together."""
+    """Open the stray logs, sorted by offset. Raises ClickException if they are unreadable or do not belong together."""
     from quorumlog.node.storage.stray_records import StrayRecords, StrayUnreadable
 
     try:
@@ -124,8 +125,13 @@ def _opened(directories: Sequence[Path]) -> "list[StrayRecords]":
         raise click.ClickException(str(error)) from error
     if len({log.topic_id for log in logs}) > 1:
         raise click.ClickException("the logs belong to several topics; salvage one topic at a time")
-    if len({log.partition for log in logs}) < len(logs):
-        raise click.ClickException("two directories are replicas of the same partition; choose one of them")
+    logs.sort(key=lambda log: (log.partition, log.offsets.start, log.offsets.stop))
+    for earlier, later in pairwise(logs):
+        if earlier.partition == later.partition and later.offsets.start < earlier.offsets.stop:
+            raise click.ClickException(
+                f"two directories are replicas of the same partition, {later.topic}-{later.partition}, "
+                f"and overlap from offset {later.offsets.start}; choose one of them"
+            )
     for log in logs:
         if log.incomplete:
             notify(f"{log.topic}-{log.partition}: without the last batch, which is not complete: {log.incomplete}")

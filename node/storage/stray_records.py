@@ -36,13 +36,14 @@ class StrayRecords:
         if owner is None:
             raise StrayUnreadable(f"{directory} is not the directory of a partition: <topic>-<partition>-<topic id>")
         (self.topic, self.partition), self.topic_id = owner
+        self.offsets = range(0)  # from its first to its last valid batch
         self.count = 0
         self.largest = 0  # the greatest size of a record's key and value together, in bytes
         self.incomplete: str | None = None  # why the last batch is not valid, if it was not written completely
         self._directory = directory
         self._ends: dict[int, list[tuple[int, bool]]] = {}  # by producer id: offsets of markers, and whether they commit
         try:
-            self._read_markers()
+            self._scan()
             for records in self.batches():
                 self.count += len(records)
                 self.largest = max([self.largest, *(len(record.key or b"") + len(record.value or b"") for record in records)])
@@ -64,14 +65,17 @@ class StrayRecords:
         names = sorted(name for name in os.listdir(self._directory) if base_offset_of(name) is not None)
         return read_files([segment_file(ReadOnlyFiles(), f"{self._directory}/{name}") for name in names])
 
-    def _read_markers(self) -> None:
-        """Collect the transaction markers of each producer. Raises StrayUnreadable if any batch but the last is invalid."""
+    def _scan(self) -> None:
+        """Collect the offsets and the transaction markers. Raises StrayUnreadable if any batch but the last is invalid."""
         for segment, scanned in self._read():
             if self.incomplete is not None:
                 raise StrayUnreadable(f"the log is damaged: {self.incomplete}")
             if isinstance(scanned, DamagedBatch):
                 self.incomplete = scanned.reason
-            elif scanned.header.is_control:
+                continue
+            first_offset = self.offsets.start if self.offsets else scanned.header.base_offset
+            self.offsets = range(first_offset, scanned.header.next_offset)
+            if scanned.header.is_control:
                 marker = read_marker(segment.read(scanned.position, scanned.header.size), scanned.header)
                 if marker is not None:
                     marker_entry = (scanned.header.base_offset, marker.is_commit)

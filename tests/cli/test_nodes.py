@@ -4,10 +4,12 @@ import json
 import re
 from collections.abc import Iterator
 from importlib.metadata import version
+from uuid import UUID
 
 import pytest
 
 from quorumlog.testing import LocalCluster
+from quorumlog.wire.records.record import Record, build_batch
 from tests.cli.backup_scenario import PARTITIONS, content, fill, read, succeed
 from tests.cli.conftest import Run
 from tests.cli.in_step import in_step
@@ -96,6 +98,18 @@ def test_a_topic_that_was_deleted_by_mistake_is_restored(run: Run, cluster: Loca
     twice = run("stray", "restore", *directories, directories[0], "--to", "x", "--bootstrap-server", cluster.bootstrap_servers)
     assert twice.exit_code == 1 and "replicas of the same partition" in twice.output
     command("topics", "delete", "found")
+
+
+def test_the_parts_of_a_damaged_log_are_salvaged_in_order(run: Run, cluster: LocalCluster, tmp_path) -> None:
+    for offset in (8, 10):
+        part = tmp_path / f"orders-0-{UUID(int=5).hex}.{offset}.3"
+        part.mkdir()
+        batch = build_batch([Record(timestamp=1, value=b"%d" % offset)])
+        (part / f"{offset:020}.log").write_bytes(offset.to_bytes(8, "big") + batch[8:])
+    servers = ("--bootstrap-server", cluster.bootstrap_servers)
+    succeed(run, "stray", "salvage", *sorted(tmp_path.glob("orders-*")), "--to", "parts", "--partitions", PARTITIONS, *servers)
+    assert [message.value() for message in read(cluster.bootstrap_servers, "parts")[0]] == [b"8", b"10"]
+    succeed(run, "topics", "delete", "parts", *servers)
 
 
 def test_nodes_leave_and_return_under_load(run: Run, cluster: LocalCluster) -> None:
