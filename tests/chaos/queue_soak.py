@@ -20,8 +20,9 @@ from quorumlog.checker.history import HistoryWriter, Operation, Outcome, Send, r
 from quorumlog.testing import LocalCluster
 from tests.chaos.local_target import SETTINGS
 from tests.chaos.result import ROOT
-from tests.chaos.workloads.queue_members import QueueMember, Subscription
+from tests.chaos.workloads.queue_members import QueueMember
 from tests.chaos.workloads.queues import Queue, queue_counts
+from tests.chaos.workloads.share_clients import Subscription
 from tests.cluster.raw import RawConnection, bugs_in
 from tests.events import create_topic
 

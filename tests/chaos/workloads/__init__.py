@@ -19,4 +19,4 @@ from .running import KINDS, WORKLOADS, Running, WorkloadError, start
 
 __all__ = ["GROUPS", "KINDS", "WORKLOADS", "Counts", "Running", "WorkloadError", "start"]
 
-preload("pytest")
+preload("pytest", __name__)

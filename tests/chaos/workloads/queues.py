@@ -6,6 +6,7 @@ import time
 from collections import Counter
 from collections.abc import Iterable
 
+from quorumlog.chaos.load.isolated import prepare
 from quorumlog.chaos.load.ledger import Ledger
 from quorumlog.chaos.load.values import name_in
 from quorumlog.checker.history import Operation, Outcome, Queued
@@ -14,7 +15,8 @@ from tests.cluster.libraries import Confluent, Message
 from tests.cluster.raw import RawConnection
 from tests.events import create_topic
 
-from .queue_members import QueueMember, Subscription
+from .queue_members import QueueMember
+from .share_clients import Subscription
 
 QUEUED = "queued"  # the kind whose topic they read
 LIFE_S = 10.0
@@ -38,6 +40,7 @@ class Queue:
 
     def add_members(self, rng: random.Random) -> None:
         """One that stays and has the client's default settings, and one that comes and goes."""
+        prepare()
         record = self._ledger
         for traits in ({"has_defaults": True}, {"life_s": LIFE_S}):
             own = random.Random(rng.getrandbits(64))

@@ -6,6 +6,7 @@ import os
 import random
 import signal
 import threading
+import time
 
 import pytest
 
@@ -15,7 +16,8 @@ from quorumlog.chaos.load.ledger import Ledger
 from quorumlog.chaos.load.producing import Answer
 from quorumlog.chaos.load.transacting import Unusable
 from quorumlog.chaos.load.transactors import Transactor
-from quorumlog.checker.history import HistoryWriter, Outcome, read_history
+from quorumlog.checker.history import HistoryWriter, Outcome, Queued, read_history
+from tests.chaos.workloads import queue_members, share_clients
 
 
 def fail_assertion(expression):
@@ -104,3 +106,32 @@ def test_a_client_that_hangs_with_offsets_is_killed(monkeypatch):
     with pytest.raises(Unusable):
         isolate("commit_offsets", signal.pause).commit_offsets([], b"")
     assert hanging.abandoned == ["send_offsets_to_transaction"]
+
+
+class CrashingShareClient:
+    """Fails librdkafka's known assertion in the method of this name."""
+
+    def __init__(self, method, *_):
+        setattr(self, method, lambda *_: fail_assertion(share_clients.ASSERTION))
+
+    def poll(self):
+        return [Queued("jobs-0", 0, "job", 1, None)]
+
+    def acknowledge(self, _verdicts):
+        return {"jobs-0": Outcome.OK}
+
+
+@pytest.mark.parametrize(("method", "outcome"), [("acknowledge", Outcome.UNKNOWN), ("close", Outcome.OK)])
+def test_a_member_of_a_share_group_survives_the_known_assertion(method, outcome, monkeypatch):
+    operations = []
+
+    def write(operation):
+        operations.append((operation.kind, operation.outcome))
+        member.finish()
+
+    monkeypatch.setattr(queue_members, "ShareClient", functools.partial(CrashingShareClient, method))
+    subscription = share_clients.Subscription("unused", "jobs", "workers", is_ordered=False)
+    member = queue_members.QueueMember(subscription, write, time.monotonic, process=1, rng=random.Random(1))
+    member.run()
+    assert operations == [("deliver", Outcome.OK), ("accept", outcome)]
+    assert (member.failure, len(isolated.crashed)) == (None, 1)
