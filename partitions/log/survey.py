@@ -20,7 +20,7 @@ from ..results import CorruptRange
 from .epochs import UNDEFINED_EPOCH, LeaderEpochs
 from .index import IndexEntry
 from .scan import CHUNK_BYTES, DamagedBatch, LocatedBatch, walk
-from .segment import Segment
+from .segment import RELATIVE_OFFSET_MAX, Segment
 
 PAGE_BYTES = 4096
 # The first 17 bytes of a batch: an offset, a length below 256 MiB, a leader epoch, and the magic byte.
@@ -126,7 +126,10 @@ class StoredSegment:
 
     def _belongs_here(self, header: BatchHeader) -> bool:
         """Return whether the fields that no CRC covers, the offset and the leader epoch, agree with what the log knows."""
-        is_inside = self.base_offset <= header.base_offset and (header.next_offset <= self.end_offset or not self.is_end_known)
+        if self.is_end_known:
+            is_inside = self.base_offset <= header.base_offset and header.next_offset <= self.end_offset
+        else:
+            is_inside = self.base_offset <= header.base_offset <= max(self.end_offset, self.base_offset + RELATIVE_OFFSET_MAX)
         return is_inside and self.epoch_at(header.base_offset) in (UNDEFINED_EPOCH, header.leader_epoch)
 
     def _next_valid(self, segment: Segment, position: int, offset: Offset) -> LocatedBatch | None:
@@ -136,14 +139,19 @@ class StoredSegment:
         a record may itself contain a batch.
         """
         cursor, expected = position, offset
+        misplaced = None  # a batch with a valid CRC and a wrong offset
         while cursor + HEADER_SIZE <= segment.size:
             header = BatchHeader._make(HEADER.unpack(segment.read(cursor, HEADER_SIZE)))  # any of its fields may be wrong
             if header.size < HEADER_SIZE or (header.base_offset != expected and _batch_at(segment, cursor) is None):
                 break
+            # Two fields agree on where the next batch begins, so neither of them is the corrupt one.
+            is_reliable = header.base_offset == expected and header.record_count == header.last_offset_delta + 1
             cursor += header.size
             expected += header.last_offset_delta + 1
             batch = _batch_at(segment, cursor)
-            if batch is not None and self._can_follow(segment, batch, offset, announced=expected):
+            if batch is not None and is_reliable and self._is_misplaced(segment, batch, expected):
+                misplaced = batch
+            elif batch is not None and self._can_follow(segment, batch, offset, announced=expected):
                 return batch
         for chunk_position in range(position + 1, segment.size, CHUNK_BYTES):
             chunk = segment.read(chunk_position, CHUNK_BYTES + HEADER_SIZE)
@@ -151,9 +159,13 @@ class StoredSegment:
                 with suppress(BatchError):
                     if self._belongs_here(read_header(chunk, match.start())):
                         batch = _batch_at(segment, chunk_position + match.start())
-                        if batch is not None and self._can_follow(segment, batch, offset):
+                        if batch is not None and batch != misplaced and self._can_follow(segment, batch, offset):
                             return batch
         return None
+
+    def _is_misplaced(self, segment: Segment, batch: LocatedBatch, expected: Offset) -> bool:
+        """Return whether a batch that must begin at `expected` has another offset, and no next header could confirm that one."""
+        return not self.has_gaps and batch.header.base_offset != expected and _header_at(segment, batch.end) is None
 
     def _can_follow(self, segment: Segment, batch: LocatedBatch, offset: Offset, *, announced: Offset = -1) -> bool:
         """Return whether a batch with a valid CRC can be the first one after a corrupt range that begins at `offset`.

@@ -1,7 +1,9 @@
 """A survey finds every batch that damage has not touched, and takes nothing else for one."""
 
 import errno
+from dataclasses import replace
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -53,6 +55,21 @@ def test_overwritten_bytes_cost_the_batches_that_they_touch(data):
     end = data.draw(st.integers(start + 1, segment.size))
     host.disk.open_in_place(segment.path).write_at(start, b"\xaa" * (end - start))
     check(segment, before, start, end)
+
+
+@pytest.mark.parametrize(("offset_byte", "has_gaps"), [(3, False), (6, False), (3, True)])
+def test_a_rotten_offset_of_the_last_batch_is_noticed_behind_a_corrupt_batch(offset_byte, has_gaps):
+    host, segment, before = filled()
+    host.disk.corrupt(segment.path, before[-2].position + 30)
+    host.disk.corrupt(segment.path, before[-1].position + offset_byte)
+    check(replace(segment, is_end_known=False, has_gaps=has_gaps), before, before[-2].position, segment.size)
+
+
+def test_no_changed_byte_of_the_batch_before_it_costs_the_last_batch():
+    for byte in range(filled()[2][-2].header.size):
+        host, segment, before = filled()
+        host.disk.corrupt(segment.path, before[-2].position + byte)
+        check(replace(segment, is_end_known=False), before, before[-2].position, before[-2].end)
 
 
 def test_a_read_error_that_passes_is_no_corruption():
