@@ -7,7 +7,7 @@ INSTALL := PYTHON="$(PYTHON)" tools/install.sh
 # It has no wheel from Python 3.13 on, so `make proto` needs an earlier Python.
 OLDEST_PROTOC := grpcio-tools==1.62.3
 # A worker takes the next file when it is free. Tests also wait for clients and timers, so they get more workers than two
-# cores would need: four for the quick ones, and three for the others, which start up to five nodes each.
+# cores would need: six for the quick ones, and three for the others, which start up to five nodes each.
 BY_FILE := --dist loadfile --no-loadscope-reorder
 
 # Tests start thousands of nodes. Without cached bytecode, each of them would compile all modules again.
@@ -31,7 +31,7 @@ shop: $(INSTALLED) ## a shop on PostgreSQL and its services: outbox, change capt
 test test-rest test-all coverage: export PYTHONHASHSEED := 0
 
 test: $(INSTALLED) ## run the tests that need only Python, in a few minutes; ARGS="-k name" chooses
-	$(BIN)/python -m pytest -m quick -n 4 $(BY_FILE) $(ARGS)
+	$(BIN)/python -m pytest -m quick -n 6 $(BY_FILE) $(ARGS)
 
 test-rest: $(INSTALLED) ## run the tests that need node processes, other programs, root or much time
 	$(BIN)/python -m pytest -m rest -n 3 $(BY_FILE) $(ARGS)

@@ -8,6 +8,7 @@ A test of Hypothesis is in both of the first two: `make test` draws fewer exampl
 another program's server fails, so a missing mark cannot go unnoticed.
 """
 
+import zlib
 from collections import Counter
 from collections.abc import Container, Iterable, Iterator
 
@@ -46,8 +47,23 @@ def reason_of(item: pytest.Item) -> str | None:
     return next((name for name in REASONS if name in marks), None)
 
 
+def mix_files(items: list[pytest.Item]) -> None:
+    """Put the files in an order that mixes the folders, and is the same in every run. The tests of a file keep their order.
+
+    Some folders mostly wait for real clients, and others only compute. In alphabetical order, all workers would wait at once.
+    """
+
+    def position(item: pytest.Item) -> int:
+        path, _, _ = item.nodeid.partition("::")
+        return zlib.crc32(path.encode())
+
+    items.sort(key=position)
+
+
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    if config.option.markexpr == "quick":
+        mix_files(items)
     reasons: Counter[str] = Counter()
     for item in items:
         for fixture in sorted(NEEDS_OF_FIXTURES.keys() & item.fixturenames):
