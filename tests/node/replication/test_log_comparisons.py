@@ -34,9 +34,9 @@ ALONE = {"min.insync.replicas": "1", "retention.ms": "-1"}
 RECORDS = [Record(timestamp=1, value=NEW[0])]
 
 
-def on_three_nodes(script):
+def run_without_journal(script, *, node_count):
     async def main():
-        async with cluster_of(3, leader_rebalance_interval_s="0", journal_bytes="0") as cluster:
+        async with cluster_of(node_count, leader_rebalance_interval_s="0", journal_bytes="0") as cluster:
             await script(cluster)
 
     run(main())
@@ -123,7 +123,7 @@ def test_a_log_that_continues_in_a_later_epoch_leads(is_emptied):
         assert (state_of(cluster).isr, served(cluster)) == ((2, 3), [] if is_emptied else EARLY + LATE)
         assert cluster[2].partition("t").log_end_offset == len(EARLY + LATE)
 
-    on_three_nodes(script)
+    run_without_journal(script, node_count=3)
 
 
 def test_an_unclean_election_sets_aside_what_no_checkpoint_covers(tmp_path):
@@ -150,7 +150,7 @@ def test_an_unclean_election_sets_aside_what_no_checkpoint_covers(tmp_path):
         await cluster[1].ask(ApiKey.UPDATE_FEATURES, 1, {"feature_updates": [downgrade], "timeout_ms": 1000})
         assert state_of(cluster).unclean_epoch == 0
 
-    on_three_nodes(script)
+    run_without_journal(script, node_count=3)
 
 
 def test_a_rebuilt_replica_still_knows_what_was_committed(tmp_path):
@@ -160,7 +160,7 @@ def test_a_rebuilt_replica_still_knows_what_was_committed(tmp_path):
         await start_and_catch_up(cluster, 3)
         assert (served(cluster), set_aside(cluster[3], tmp_path)) == (EARLY + NEW, LATE)
 
-    on_three_nodes(script)
+    run_without_journal(script, node_count=3)
 
 
 @pytest.mark.parametrize("checkpointed", [0, 3])
@@ -177,7 +177,7 @@ def test_batches_behind_a_torn_tail_are_set_aside_if_an_older_disk_leads(checkpo
         assert (state_of(cluster).isr, served(cluster)) == ((2, 3), EARLY + LATE[:4])
         assert set_aside(cluster[3], tmp_path) == LATE[5:]
 
-    on_three_nodes(script)
+    run_without_journal(script, node_count=3)
 
 
 @pytest.mark.parametrize("lost", [(0,), (0, 2)], ids=["one", "two"])
@@ -198,4 +198,4 @@ def test_hidden_batches_are_set_aside_if_the_leader_is_alone(lost, tmp_path):
         valid = [value for index, value in enumerate(LATE) if index not in lost]
         assert (state_of(cluster).isr, set_aside(cluster[3], tmp_path)) == ((2, 3), valid)
 
-    on_three_nodes(script)
+    run_without_journal(script, node_count=3)

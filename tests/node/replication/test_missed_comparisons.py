@@ -8,22 +8,12 @@ import pytest
 
 from quorumlog.node.replication.strays import diverged_name
 from quorumlog.partitions.log.rebuild import rebuild
-from tests.fakes.virtual_time import run
-from tests.node.cluster import cluster_of
 from tests.node.replication.test_disk_gone_back import EARLY, LATE, NEW, kill, put_disk, served, set_aside, state_of, write
-from tests.node.replication.test_log_comparisons import forget_high_watermark
+from tests.node.replication.test_log_comparisons import forget_high_watermark, run_without_journal
 from tests.node.replication.test_range_repairs import place_of, rot, verify
 
 IN_EARLY, IN_LATE = 2, len(EARLY) + 2
 VALID_LATE = LATE[:2] + LATE[3:]
-
-
-def on_four_nodes(script):
-    async def main():
-        async with cluster_of(4, leader_rebalance_interval_s="0", journal_bytes="0") as cluster:
-            await script(cluster)
-
-    run(main())
 
 
 async def two_older_disks_are_in_sync_first(cluster, corrupt_offset, *, is_checkpointed=True):
@@ -70,7 +60,7 @@ def test_a_repaired_replica_sets_its_end_aside(interruption, tmp_path):
         await reconnect_node_4(cluster)
         assert (state_of(cluster).isr, served(cluster), set_aside(cluster[4], tmp_path)) == ((2, 3, 4), EARLY, LATE)
 
-    on_four_nodes(script)
+    run_without_journal(script, node_count=4)
 
 
 @pytest.mark.parametrize("appended", [[], NEW * 3], ids=["idle", "busy"])
@@ -83,7 +73,7 @@ def test_the_batches_around_a_lost_one_are_set_aside(is_checkpointed, appended, 
         assert (state_of(cluster).isr, served(cluster)) == ((2, 3, 4), EARLY + appended)
         assert set_aside(cluster[4], tmp_path) == VALID_LATE
 
-    on_four_nodes(script)
+    run_without_journal(script, node_count=4)
 
 
 def test_an_empty_directory_of_an_interrupted_copy_does_not_count_as_the_copy(tmp_path):
@@ -94,7 +84,7 @@ def test_an_empty_directory_of_an_interrupted_copy_does_not_count_as_the_copy(tm
         await reconnect_node_4(cluster)
         assert (state_of(cluster).isr, set_aside(cluster[4], tmp_path)) == ((2, 3, 4), LATE)
 
-    on_four_nodes(script)
+    run_without_journal(script, node_count=4)
 
 
 @pytest.mark.parametrize(
@@ -114,7 +104,7 @@ def test_a_replica_without_room_keeps_its_log_until_it_has_room(corrupt_offset, 
         await asyncio.sleep(20)
         assert (state_of(cluster).isr, set_aside(cluster[4], tmp_path)) == ((2, 3, 4), saved)
 
-    on_four_nodes(script)
+    run_without_journal(script, node_count=4)
 
 
 def test_an_end_that_rots_before_it_is_set_aside_is_not_truncated():
@@ -127,7 +117,7 @@ def test_an_end_that_rots_before_it_is_set_aside_is_not_truncated():
             assert cluster[4].partition("t").log_end_offset == len(EARLY + LATE)
             assert cluster[4].node.range_repairs.problem_of(cluster[4].partition("t"))
 
-    on_four_nodes(script)
+    run_without_journal(script, node_count=4)
 
 
 def test_too_many_hidden_batches_wait_until_the_lost_one_is_given_up(tmp_path):
@@ -140,4 +130,4 @@ def test_too_many_hidden_batches_wait_until_the_lost_one_is_given_up(tmp_path):
         assert (state_of(cluster).isr, set_aside(cluster[4], tmp_path)) == ((2, 3, 4), VALID_LATE)
 
     with patch("quorumlog.node.replication.hidden_batches.SAVED_BYTES_MAX", 100):
-        on_four_nodes(script)
+        run_without_journal(script, node_count=4)
