@@ -19,6 +19,7 @@ from quorumlog.partitions.log.stored import batches_beyond_end
 from quorumlog.partitions.log.survey import StoredSegment
 from quorumlog.partitions.log.truncation import end_before
 from quorumlog.partitions.partition import Partition, ReplicaRole
+from quorumlog.partitions.results import Damage
 from quorumlog.wire.ids import LeaderEpoch, Offset
 from quorumlog.wire.reports import SetAside
 
@@ -58,6 +59,7 @@ class _Divergence:
     offset: Offset
     leader_epoch: LeaderEpoch
     truncations: int
+    damage: Damage | None  # a damaged replica is only copied here; its repair truncates it
 
 
 @dataclass(slots=True)
@@ -110,14 +112,23 @@ class DivergedLogs:
         ]
 
     def set_aside(self, partition: Partition, offset: Offset) -> None:
-        """Start to save a follower's records from `offset` on, and then to truncate them, unless that is in progress."""
+        """Start to save a follower's records from `offset` on, unless that is in progress.
+
+        They are then truncated. For a damaged replica that is left to its repair, which asks `is_set_aside`.
+        """
         now = self._clock.now()
         self._retry_at = {failed: retry_at for failed, retry_at in self._retry_at.items() if retry_at > now}
         if partition in self._retry_at:
             return
-        self._waiting.setdefault(partition, _Divergence(partition, offset, partition.leader_epoch, partition.log.truncations))
+        divergence = _Divergence(partition, offset, partition.leader_epoch, partition.log.truncations, partition.damage)
+        self._waiting.setdefault(partition, divergence)
         if self._task is None and not self._is_closing:
             self._task = self._tasks.spawn(self._run(), "set diverged logs aside")
+
+    def is_set_aside(self, partition: Partition, offset: Offset) -> bool:
+        """Return whether the follower's records from `offset` on were saved in the current leader epoch."""
+        log = partition.log
+        return self._is_saved(diverged_name(log.directory, max(offset, log.start_offset), partition.leader_epoch))
 
     def save_behind_torn_tail(self, partition: Partition, leader_epoch: LeaderEpoch) -> None:
         """Durably copy the valid batches behind a torn tail, which are those of a few seconds. Blocks. Raises StorageError."""
@@ -163,9 +174,10 @@ class DivergedLogs:
                 self._disk.delete(INCOMPLETE_PATH)
                 self._retry_at[partition] = self._clock.now() + RETRY_PAUSE_S
             else:
-                partition.follower.discard_from(divergence.offset)
-                self._effects.perform(partition)
-                self._effects.follow_again(partition)
+                if divergence.damage is None:
+                    partition.follower.discard_from(divergence.offset)
+                    self._effects.perform(partition)
+                    self._effects.follow_again(partition)
             del self._waiting[partition]
         self._task = None
 
@@ -221,7 +233,7 @@ class DivergedLogs:
         """Raise _Outdated unless the partition still follows the same leader, with the same log."""
         partition = divergence.partition
         is_following = partition.role is ReplicaRole.FOLLOWER and partition.leader_epoch == divergence.leader_epoch
-        is_same_log = partition.log.truncations == divergence.truncations and partition.damage is None
+        is_same_log = partition.log.truncations == divergence.truncations and partition.damage == divergence.damage
         if self._is_closing or not is_following or not is_same_log:
             raise _Outdated
 

@@ -1,7 +1,7 @@
 """Saves the valid batches behind the damage of a log before it is truncated there, if they may be the last copies.
 
 Recovery stops at the first invalid batch, so the later ones are in the files, but not in the log. They go to `stray/` if the
-leader lacks them, although they may be committed.
+leader lacks them, although they may be committed. So do the batches behind damage that is found after recovery.
 """
 
 from collections.abc import AsyncIterator, Callable
@@ -9,7 +9,7 @@ from functools import partial
 
 from quorumlog.host.ports import StorageError
 from quorumlog.partitions.log.scan import LocatedBatch
-from quorumlog.partitions.log.stored import batches_beyond_end, stored_segment_at, survey_start
+from quorumlog.partitions.log.stored import batches_beyond_end, last_committed_below, stored_segment_at, survey_start
 from quorumlog.partitions.log.survey import StoredSegment
 from quorumlog.partitions.partition import Partition
 from quorumlog.partitions.results import CommittedRecord, Damage
@@ -24,7 +24,7 @@ SAVED_BYTES_MAX = 64 << 20  # they are copied in one step; with more, the repair
 
 
 class HiddenBatches:
-    """The last check before a log that recovery has cut short is truncated. `RangeRepairs` owns it.
+    """The last check before a damaged log is truncated. `RangeRepairs` owns it.
 
     Its methods take the last record that is known to be `committed`, and the `problem` that has prevented a repair in place.
     """
@@ -83,6 +83,25 @@ class HiddenBatches:
         reason = f"the log was corrupt at offset {damage.offset}, and leader {leader} did not confirm the later records"
         self._replicas.diverged_logs.save_hidden_batches(partition, leader_epoch, batches, reason)
 
+    async def secure_behind_late_damage(self, partition: Partition, damage: Damage, problem: str) -> None:
+        """Return when a log may be truncated at damage that was found after its recovery. Raises NotPatched or Outdated.
+
+        A truncation finds such damage when it reads the remaining log. A fetch finds it if the log ends inside a range that the
+        leader has given up.
+        """
+        leader, end = partition.leader_id, partition.log_end_offset
+        diverged_logs = self._replicas.diverged_logs
+        _check_current(partition, damage)
+        committed = last_possibly_committed(partition, end)
+        is_intact_at_leader = partial(self._sources.has_intact, leader, partition, damage.offset, end)
+        if not await is_intact_at_leader(committed=None, accepts_given_up=True):
+            raise NotPatched(problem)
+        if diverged_logs.is_set_aside(partition, damage.offset) or await is_intact_at_leader(committed=committed):
+            return
+        _check_current(partition, damage)
+        diverged_logs.set_aside(partition, damage.offset)
+        raise NotPatched(f"node {leader} lacks records from offset {damage.offset} on, so they must first be copied to stray/")
+
     def _check_room(self, size: int, problem: str) -> None:
         """Raise NotPatched unless the disk has room for a copy of `size` bytes."""
         if not self._has_room(size):
@@ -105,6 +124,13 @@ class HiddenBatches:
             if not segment.is_end_known:
                 return
             offset = segment.end_offset
+
+
+def last_possibly_committed(partition: Partition, end: Offset) -> CommittedRecord | None:
+    """Return the last record below `end` that another replica must have before this log is truncated without a copy."""
+    may_all_be_committed = partition.follower.may_leader_lack_commits_of(partition.log.epochs.latest)
+    committed_end = partition.log_end_offset if may_all_be_committed else partition.high_watermark
+    return last_committed_below(partition.log, end, committed_end)
 
 
 def _may_have_last_copies(partition: Partition, epoch: LeaderEpoch) -> bool:

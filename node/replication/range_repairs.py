@@ -30,7 +30,7 @@ from quorumlog.wire.ids import Offset
 from ..retry import pause_after
 from ..tasks import Tasks, cancel_and_wait, wait_at_most
 from .effects import PartitionListener
-from .hidden_batches import HiddenBatches
+from .hidden_batches import HiddenBatches, last_possibly_committed
 from .range_server import METHOD, RangeServer, in_steps
 from .range_sources import RangeSources
 from .remembered_corruption import RememberedCorruption
@@ -315,9 +315,7 @@ class RangeRepairs(PartitionListener):
         """
         version = partition.log.version
         end = max(partition.log_end_offset, first.start_offset + 1)
-        may_all_be_committed = partition.follower.may_leader_lack_commits_of(partition.log.epochs.latest)
-        committed_end = partition.log_end_offset if may_all_be_committed else partition.high_watermark
-        committed = last_committed_below(partition.log, end, committed_end)
+        committed = last_possibly_committed(partition, end)
         for node in self._replicas.repairs.other_complete_replicas(partition):
             if await self._sources.has_intact(node, partition, first.start_offset, end, committed=committed):
                 if partition.status.is_retired or partition.log.version != version:
@@ -358,7 +356,9 @@ class RangeRepairs(PartitionListener):
                 committed = last_committed_below(partition.log, valid_end, partition.high_watermark)
             if not may_repair:
                 raise NotPatched(problem)
-            if damage.hides_batches and not damage.is_certain:
+            if not partition.log.is_cut_short:
+                await self._hidden_batches.secure_behind_late_damage(partition, damage, problem)
+            elif damage.hides_batches and not damage.is_certain:
                 await self._hidden_batches.secure_behind_torn_tail(partition, damage, valid_end, committed, problem)
             elif not await self._sources.has_intact(leader, partition, damage.offset, valid_end, committed=committed):
                 raise NotPatched(problem)

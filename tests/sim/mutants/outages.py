@@ -53,6 +53,12 @@ OUTAGES: tuple[Mutant, ...] = (
         edit(f"{HIDDEN_BATCHES}:HiddenBatches.secure_behind_corruption", ("committed=last", "committed=None")),
     ),
     _in_unit_test(
+        "truncates-last-copies-behind-late-damage",
+        "A replica saves what its leader lacks, also if the damage was found after its recovery.",
+        "An unclean election, a damaged last batch, and an earlier corrupt batch that recovery does not read.",
+        edit(f"{HIDDEN_BATCHES}:HiddenBatches.secure_behind_late_damage", ("committed=committed", "committed=None")),
+    ),
+    _in_unit_test(
         "appends-before-the-comparison",
         "After an outage, a leader appends nothing until it has compared its log with another replica's.",
         "A disk that has gone back in time, and `min.insync.replicas` 1 or `acks=1`.",

@@ -56,6 +56,9 @@ UNIT_TESTS = {
     "truncates-last-copies-behind-corruption": (
         "node/replication/test_missed_comparisons.py::test_the_batches_around_a_lost_one_are_set_aside[damage-idle]"
     ),
+    "truncates-last-copies-behind-late-damage": (
+        "node/replication/test_late_damage.py::test_the_records_behind_the_damage_survive_an_unclean_election"
+    ),
     "truncates-hidden-last-copies": (
         "node/replication/test_log_comparisons.py::test_hidden_batches_are_set_aside_if_the_leader_is_alone[one]"
     ),
