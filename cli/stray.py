@@ -73,8 +73,11 @@ def list_strays(data_dir: Path, output: str) -> None:
     type=click.IntRange(min=1),
     help="Number of partitions of the new topic. [default: the highest salvaged partition + 1]",
 )
+@click.option("--allow-loss", is_flag=True, help="Salvage the intact records of a damaged log, and leave out the others.")
 @client_options
-def restore(directories: Sequence[Path], target: str, partitions: int | None, bootstrap_servers: Servers) -> None:
+def restore(
+    directories: Sequence[Path], target: str, partitions: int | None, allow_loss: bool, bootstrap_servers: Servers
+) -> None:
     """Write the records of stray logs into a new topic.
 
     \b
@@ -83,6 +86,9 @@ def restore(directories: Sequence[Path], target: str, partitions: int | None, bo
     Give one DIRECTORY for each partition of one topic; copy those of other nodes to this machine first. Records keep their
     partition, order, timestamp, key and headers, but not their offsets. Records of aborted transactions are left out. The last
     records may never have been acknowledged. If a damaged log was set aside in several parts, give them all.
+
+    If batches are corrupt or missing, the command names their offsets, and writes nothing without --allow-loss. It also leaves
+    out the earlier records of a transaction that may have ended there. So a committed transaction can come back in part.
 
     The new topic keeps its records forever, until you change retention.ms. If the command fails, delete the topic and repeat it.
     """
@@ -94,6 +100,11 @@ def restore(directories: Sequence[Path], target: str, partitions: int | None, bo
         raise click.UsageError(
             f"--partitions is {partitions}, and partition {partitions_min - 1} has a log: allowed are {partitions_min} or more"
         )
+    count = sum(log.count for log in logs)
+    losses = "\n".join(f"  {log.topic}-{log.partition}: {loss}" for log in logs for loss in _losses(log))
+    if losses and not (allow_loss and count):
+        advice = f"To salvage {counted(count, 'record')} without them, add --allow-loss." if count else "No record is left."
+        raise click.ClickException(f"the log is damaged, and nothing was written. These cannot be salvaged:\n{losses}\n{advice}")
     admin = admin_of(bootstrap_servers)
     if admin.topics.find(target) is not None:
         raise click.ClickException(f"topic {target!r} exists; give --to the name of a new one")
@@ -104,7 +115,7 @@ def restore(directories: Sequence[Path], target: str, partitions: int | None, bo
     )
     with (
         targets.created(admin, planned, notify),
-        progress(target, sum(log.count for log in logs)) as advance,
+        progress(target, count) as advance,
         targets.writing(admin, target) as writing,
     ):
         for log in logs:
@@ -112,7 +123,19 @@ def restore(directories: Sequence[Path], target: str, partitions: int | None, bo
                 rows = [(record.offset, record.timestamp, record.key, record.value, record.headers) for record in records]
                 writing.write(Block(log.partition, *zip(*rows, strict=True)))
                 advance(len(records))
-    click.echo(f"{counted(sum(log.count for log in logs), 'record')} restored to {target}")
+    click.echo(f"{counted(count, 'record')} restored to {target}")
+    if losses:
+        click.echo(f"left out:\n{losses}")
+
+
+def _losses(log: "StrayRecords") -> list[str]:
+    """Return a line for each range of offsets that is left out because of damage."""
+    from quorumlog.node.storage.stray_records import offsets_text
+
+    return [
+        *(f"{gap}: corrupt or missing" for gap in log.gaps),
+        *(f"{offsets_text(offsets)}: the transaction may have been aborted in a damaged part" for offsets in log.undecided),
+    ]
 
 
 def _opened(directories: Sequence[Path]) -> "list[StrayRecords]":

@@ -22,7 +22,7 @@ def fitting_count(placements: Collection[tuple[str, int]], *, configured: int, l
 
 
 def read_placements(directory: Path) -> Iterator[tuple[str, int]]:
-    """Yield the id and the partition of each record in a log of a coordinator. A damaged log yields nothing."""
+    """Yield the id and the partition of each record in a log of a coordinator. Corrupt batches are skipped."""
     with suppress(StrayUnreadable):
         log = StrayRecords(directory)
         for records in log.batches():

@@ -112,6 +112,22 @@ def test_the_parts_of_a_damaged_log_are_salvaged_in_order(run: Run, cluster: Loc
     succeed(run, "topics", "delete", "parts", *servers)
 
 
+def test_a_corrupt_log_is_salvaged_only_if_the_loss_is_allowed(run: Run, cluster: LocalCluster, tmp_path) -> None:
+    log = tmp_path / f"orders-0-{UUID(int=5).hex}"
+    log.mkdir()
+    batches = [build_batch([Record(timestamp=1, value=value)]) for value in (b"first", b"second", b"third")]
+    data = b"".join(offset.to_bytes(8, "big") + batch[8:] for offset, batch in enumerate(batches))
+    (log / f"{0:020}.log").write_bytes(data.replace(b"second", b"Second"))
+    servers = ("--bootstrap-server", cluster.bootstrap_servers)
+    words = ("stray", "salvage", log, "--to", "intact", "--partitions", PARTITIONS, *servers)
+    refused = run(*words)
+    assert refused.exit_code == 1 and "--allow-loss" in refused.output and "orders-0: offset 1" in refused.output
+    allowed = run(*words, "--allow-loss")
+    assert allowed.exit_code == 0 and "orders-0: offset 1" in allowed.stdout
+    assert [message.value() for message in read(cluster.bootstrap_servers, "intact")[0]] == [b"first", b"third"]
+    succeed(run, "topics", "delete", "intact", *servers)
+
+
 def test_nodes_leave_and_return_under_load(run: Run, cluster: LocalCluster) -> None:
     """Drained, stopped, started, undrained; then decommissioned while the controller dies, stopped and removed. No produce fails,
     and nothing is lost."""
