@@ -11,7 +11,7 @@ from quorumlog.host.disk import RealFile
 from quorumlog.host.ports import DiskFile, StorageError
 from quorumlog.partitions.log.files import read_files, segment_file
 from quorumlog.partitions.log.scan import DamagedBatch, LocatedBatch
-from quorumlog.partitions.log.segment import Segment, base_offset_of
+from quorumlog.partitions.log.segment import Segment, base_offset_of, file_name
 from quorumlog.wire.batches import BatchError
 from quorumlog.wire.records.record import iterate_records
 from quorumlog.wire.wording import counted
@@ -94,6 +94,9 @@ def verify(paths: Sequence[str], output: str) -> None:
 
     The exit status is 1 if a batch is not valid, or if the node's journal has records that the files lack, as after a power
     failure. The last batch may be incomplete if the node runs, or was killed: the node removes such a batch when it starts.
+
+    No CRC covers offsets, so a raised offset of the last batch looks like the work of compaction. It counts as not valid only
+    in a log with other damage and no other jump. `quorumlog doctor` knows whether a log was compacted.
     """
     results = []
     incomplete = find_incomplete(paths)
@@ -127,6 +130,38 @@ def _read(path: str) -> Iterator[tuple[Segment, LocatedBatch | DamagedBatch]]:
         refuse(str(error))
 
 
+def _read_doubting_last_offset(path: str) -> Iterator[tuple[Segment, LocatedBatch | DamagedBatch]]:
+    """Yield what `_read` does, but take the last batch of a damaged log as damaged if it alone jumps over offsets.
+
+    Any other batch has a successor that exposes a corrupt offset. A log without damage is trusted to have been compacted.
+    """
+    held: tuple[Segment, LocatedBatch | DamagedBatch] | None = None  # the latest batch, which may be the last one
+    expected = None  # the offset at which it should begin; unknown after damage
+    jumps = set[tuple[str, int]]()  # file and position of the valid batches that begin later than expected
+    has_damage = False
+    for segment, batch in _read(path):
+        if held is not None:
+            yield held
+            expected = held[1].header.next_offset if isinstance(held[1], LocatedBatch) else None
+        held = segment, batch
+        if batch.position == 0:
+            expected = segment.base_offset
+        if isinstance(batch, DamagedBatch):
+            has_damage = True
+            jumps.discard((segment.path, batch.position))
+        elif expected is not None and batch.header.base_offset > expected:
+            jumps.add((segment.path, batch.position))
+    if held is None:
+        return
+    segment, last = held
+    if has_damage and isinstance(last, LocatedBatch) and expected is not None and jumps == {(segment.path, last.position)}:
+        next_file = os.path.join(os.path.dirname(segment.path), file_name(last.header.next_offset))
+        if not os.path.exists(next_file):  # its name would confirm the offset
+            reason = f"the batch there begins at offset {last.header.base_offset}, which is wrong unless the log was compacted"
+            last = DamagedBatch(segment, last.position, expected, reason)
+    yield segment, last
+
+
 def _add_records(fields: dict[str, Any], segment: Segment, scanned: LocatedBatch) -> bool:
     """Add a batch's records to `fields`. If they cannot be decoded despite a valid CRC, add the error and return False."""
     fields["records"] = shown = []
@@ -146,7 +181,7 @@ def _verified(path: str) -> dict[str, Any]:
     errors = []
     file = ""
     missing = 0
-    for segment, batch in _read(path):
+    for segment, batch in _read_doubting_last_offset(path):
         if segment.path != file:
             file = segment.path
             result["files"] += 1
@@ -169,7 +204,8 @@ def _summary(result: dict[str, Any]) -> str:
     batches = result["batches"]
     errors = len(result["errors"])
     range_text = f", offsets {result['first_offset']} to {result['next_offset'] - 1}" if batches else ""
-    verdict = f"{errors} places are not valid" if errors else "incomplete" if result["incomplete"] else "valid"
+    places = counted(errors, "place is", "places are")
+    verdict = f"{places} not valid" if errors else "incomplete" if result["incomplete"] else "valid"
     line = f"{result['path']}: {counted(batches, 'batch', 'batches')} in {counted(files, 'file')}{range_text}: {verdict}"
     if result["missing_offsets"] and not errors:
         offsets = counted(result["missing_offsets"], "offset is", "offsets are")

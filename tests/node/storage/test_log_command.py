@@ -67,6 +67,29 @@ def test_verify_names_the_file_position_and_offset_of_damage(directory: Path) ->
     assert found["batches"] == BATCHES - 1
 
 
+@pytest.mark.parametrize(
+    ("offsets", "is_corrupt", "summary"),
+    [
+        ((0, 1, 2, 3, 4), True, "offsets 0 to 4: 1 place is not valid"),
+        ((0, 1, 2, 3, 4100), True, "offsets 0 to 3: 2 places are not valid"),
+        ((0, 1, 2, 50, 4100), True, "offsets 0 to 4100: 1 place is not valid"),
+        ((0, 1, 2, 3, 4100), False, "offsets 0 to 4100: valid (4"),
+    ],
+)
+def test_verify_doubts_a_lone_jump_at_the_end_of_a_damaged_log(
+    tmp_path: Path, offsets: tuple[int, ...], is_corrupt: bool, summary: str
+) -> None:
+    """No CRC covers an offset, and compaction leaves such jumps in healthy logs."""
+    batch = batch_of([b"value"])
+    data = bytearray(b"".join(offset.to_bytes(8, "big") + batch[8:] for offset in offsets))
+    if is_corrupt:
+        data[len(batch) + 65] ^= 1
+    (tmp_path / f"{0:020}.log").write_bytes(data)
+    result = run("verify", tmp_path)
+    assert summary in result.output
+    assert result.exit_code == int(is_corrupt)
+
+
 def test_verify_finds_a_missing_segment(directory: Path) -> None:
     """The batches of each file are valid, but the offsets between two files are gone."""
     first, second, *_ = sorted(directory.iterdir())
