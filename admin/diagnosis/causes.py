@@ -1,4 +1,4 @@
-"""Explains why a partition has no leader, is under-replicated or does not finish its move, and what to do about it."""
+"""Explains why a partition has no leader, is damaged, is under-replicated or does not finish its move, and what to do."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
@@ -6,6 +6,7 @@ from dataclasses import dataclass, field, replace
 from quorumlog.admin.moves import Move
 from quorumlog.admin.units import size_text
 from quorumlog.admin.wording import amount, ids_text, with_hyphen
+from quorumlog.wire.reports import CorruptRecords
 
 from .findings import Finding, Severity
 from .health import NODE_STATES
@@ -36,6 +37,13 @@ class Facts:
     throttles: Mapping[int, int] = field(default_factory=dict)  # bytes per second for this partition
     min_in_sync: int = 1
     slow: Mapping[int, str] = field(default_factory=dict)  # nodes on probation, with the evidence
+    corrupt: Sequence[CorruptRecords] = ()  # the ranges that replicas cannot read
+    stalled_repairs: Sequence[int] = ()  # nodes that cannot repair their replica now; not all of them know a corrupt range
+
+    @property
+    def damaged(self) -> list[int]:
+        """The nodes that report damage in their replica."""
+        return sorted({*self.stalled_repairs, *(records.node for records in self.corrupt)})
 
     @property
     def place(self) -> str:
@@ -52,9 +60,10 @@ def partition_findings(facts: Facts) -> list[Finding]:
     """Diagnose a partition's leader, replicas and move, and return the findings, the most important first."""
     findings = [Finding("no_quorum", "error", f"Nothing can change: {facts.complaint}")] if facts.complaint else []
     findings += _no_leader(facts) if facts.leader is None else ()
+    findings += [*(_damage(facts, node) for node in facts.damaged), *_give_up(facts)]
     findings += [_replica(facts, node) for node in facts.replicas if node not in facts.in_sync]
     findings += [*_move(facts), *_min_in_sync(facts), *_preferred(facts)]
-    if facts.leader is not None and set(facts.in_sync) == set(facts.replicas) and not facts.complaint:
+    if facts.leader is not None and set(facts.in_sync) == set(facts.replicas) and not facts.complaint and not facts.damaged:
         observed = (
             f"{facts.place} is whole: node {facts.leader} leads, and all replicas ({ids_text(facts.replicas)}) are in sync."
         )
@@ -78,7 +87,9 @@ def _no_leader(facts: Facts) -> Iterator[Finding]:
     if facts.in_sync:
         yield no_leader(f": all committed records are known to be on {in_sync_text} only.")
     else:
-        yield no_leader(": no replica counts as whole.", "the last one lost its disk, or its node was unregistered.")
+        yield no_leader(
+            ": no replica counts as whole.", "the last one was damaged or lost its disk, or its node was unregistered."
+        )
     for node in facts.in_sync:
         yield Finding("node_down", "error", f"Start node {node}: it {_state(facts, node)}.", nodes=[node])
     if set(facts.replicas) <= set(facts.in_sync):
@@ -88,8 +99,40 @@ def _no_leader(facts: Facts) -> Iterator[Finding]:
         "unclean_election",
         "warning",
         "The other replicas are not in sync.",
-        advice="If no complete replica can return, elect one of them. RECORDS CAN BE LOST.",
+        advice="If no complete replica can return, elect one of them. RECORDS CAN BE LOST. "
+        "If the elected replica is damaged, it may accept no records until you run "
+        f"`quorumlog partitions give-up {facts.name}`.",
         command=f"quorumlog topics elect {facts.name} --unclean",
+    )
+
+
+def _damage(facts: Facts, node: int) -> Finding:
+    """Describe the damage of the replica on `node`, and the state of its repair."""
+    subject = f"The {'leader' if node == facts.leader else 'replica'} on node {node} is damaged"
+    ranges = [records for records in facts.corrupt if records.node == node]
+    if not ranges:
+        advice = "Repair the leader first." if node != facts.leader and facts.leader in facts.damaged else "Check the node's log."
+        return Finding("damaged", "error", f"{subject}, and cannot be repaired now.", advice=advice, nodes=[node])
+    first, *others = ranges
+    more = f" and {amount(len(others), 'other range')}" if others else ""
+    progress = f"cannot be repaired: {first.problem}" if first.problem else "are being repaired"
+    observed = f"{subject}: {first}{more} are corrupt, and {progress}."
+    return Finding("damaged", "error" if first.problem else "warning", observed, nodes=[node])
+
+
+def _give_up(facts: Facts) -> Iterator[Finding]:
+    """Yield the next step if no corrupt range can be repaired. `partitions give-up` refuses while a repair makes progress."""
+    if not facts.corrupt or not all(records.problem for records in facts.corrupt):
+        return
+    absent = [node for node in facts.replicas if facts.nodes.get(node) != "up"]
+    first_step = f"First start node {ids_text(absent)}, which may have them. " if absent else ""
+    yield Finding(
+        "give_up",
+        "warning",
+        "The corrupt records stay until they are repaired or given up.",
+        advice=f"{first_step}If no copy is left, give them up. THEY CANNOT BE RESTORED.",
+        command=f"quorumlog partitions give-up {facts.name} --dry-run",
+        nodes=absent,
     )
 
 
@@ -102,6 +145,8 @@ def _replica(facts: Facts, node: int) -> Finding:
 
     if facts.nodes.get(node) != "up":
         return behind(f": the node {_state(facts, node)}.")
+    if node in facts.damaged:
+        return behind(": its log is damaged.")
     if facts.leader is None:
         return behind(": the node is up, but records may be missing.")
     if node in facts.slow:
@@ -118,6 +163,12 @@ def _replica(facts: Facts, node: int) -> Finding:
     if replica.bytes_per_s > 0:
         guess = f"about {missing / replica.bytes_per_s:,.0f} s are left." if missing else None
         finding = behind(f": it copies {size_text(replica.bytes_per_s)}/s.", copying, guess=guess)
+    elif facts.leader in facts.damaged:
+        guess = "it cannot copy past the damage in the leader's log."
+        return behind(": it has not grown in a second.", guess=guess, advice="Repair the leader first.")
+    elif not replica.behind and 0 < complete_size < replica.size:
+        sizes = f": it is larger than the in-sync replicas by {size_text(replica.size - complete_size)}."
+        finding = behind(sizes, copying, advice="If it stays out of sync, check the node's log.")
     elif not replica.behind and not missing:
         finding = behind(": it is as large as the others.", copying, guess="the leader will admit it soon.")
     elif node in facts.throttles:

@@ -6,6 +6,7 @@ import pytest
 
 from quorumlog.admin.diagnosis.causes import Facts, Replica, causes
 from quorumlog.admin.moves import Move
+from quorumlog.wire.reports import CorruptRecords
 
 MIB = 1 << 20
 UP = {1: "up", 2: "up", 3: "up"}
@@ -25,6 +26,10 @@ def facts(**changes: Any) -> Facts:
 
 def whole(size: int) -> Replica:
     return Replica(size, behind=0)
+
+
+def corrupt(node: int, problem: str = "node 2 lacks them") -> CorruptRecords:
+    return CorruptRecords("t", 0, node, 5, 8, problem)
 
 
 @pytest.mark.parametrize(
@@ -57,6 +62,30 @@ def whole(size: int) -> Replica:
             ["on node 2 only", "Start node 2", "There is no"],
         ),
         (facts(leader=None, complaint="no quorum"), ["Nothing can change: no quorum", "would be elected: nodes 1, 2, 3."]),
+        (facts(in_sync=[1, 2], found={1: whole(9), 3: whole(9)}), ["as large as the others"]),
+        (facts(in_sync=[1, 2], found={1: whole(9), 3: whole(20)}), ["larger than the in-sync replicas by 11 B"]),
+        (
+            facts(in_sync=[1, 2], found={1: whole(9), 3: whole(20)}, corrupt=[corrupt(3)], stalled_repairs=[3]),
+            ["5 to 7 of t-0 are corrupt, and cannot be repaired: node 2 lacks", "give-up t:0 --dry-run", "its log is damaged"],
+        ),
+        (
+            facts(in_sync=[1, 2], found={1: whole(9), 3: Replica(5, 7)}, corrupt=[corrupt(1)]),
+            ["The leader on node 1 is damaged", "give-up t:0", "cannot copy past the damage"],
+        ),
+        (
+            facts(in_sync=[1, 2], nodes=UP | {3: "down"}, corrupt=[corrupt(1), corrupt(1)]),
+            ["and 1 other range are corrupt", "First start node 3", "the node is down"],
+        ),
+        (facts(corrupt=[corrupt(1), corrupt(3, problem="")]), ["cannot be repaired", "are being repaired"]),
+        (facts(in_sync=[1, 2], stalled_repairs=[3]), ["repaired now. Check the node's log.", "its log is damaged"]),
+        (
+            facts(in_sync=[1, 2], corrupt=[corrupt(1)], stalled_repairs=[1, 3]),
+            ["The leader on node 1", "Repair the leader first.", "give-up t:0", "its log is damaged"],
+        ),
+        (
+            facts(leader=None, in_sync=[], replicas=[1]),
+            ["was damaged", "no records until you run `quorumlog partitions give-up t:0`", "may be missing"],
+        ),
     ],
 )
 def test_each_state_has_its_sentences(case: Facts, expected: list[str]) -> None:

@@ -5,7 +5,14 @@ import re
 from tests.docs.blocks import ROOT
 
 PAGE = ROOT / "docs" / "guides" / "troubleshooting.md"
-OUR_SECTIONS = ("A command fails", "A node exits or warns")
+OUR_SECTIONS = ("A command fails", "A node exits or warns", "Records are damaged")
+# The source builds these messages from several strings.
+PARTS = {
+    "has no leader (LEADER_NOT_AVAILABLE)": ('leader_not_available, f"… has no leader"',),
+    "are corrupt, and cannot be repaired": ("on node … are corrupt, and ", '"cannot be repaired: '),
+    "the damage cannot be repaired now": ('"the damage"', " cannot be repaired now"),
+    "refused: ineligible_replica": ("node … refused: ", "ineligible_replica"),
+}
 PLACEHOLDER = r"(?:\{[^{}\n]+\}|%[\d.]*[dfrs])"
 
 
@@ -27,5 +34,5 @@ def test_our_quoted_messages_are_in_the_source() -> None:
     source = "\n".join(path.read_text(encoding="utf-8") for package in packages for path in package.rglob("*.py"))
     messages = [message for heading in OUR_SECTIONS for message in messages_in(heading)]
     assert len(messages) > 20
-    assert [message for message in messages if not occurs(message, source)] == []
+    assert [part for message in messages for part in PARTS.get(message, [message]) if not occurs(part, source)] == []
     assert not occurs("node id … is occupied", source)

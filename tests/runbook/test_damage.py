@@ -4,10 +4,12 @@ import shutil
 
 import pytest
 
+from quorumlog.admin.client import Admin
 from quorumlog.testing import LocalCluster
+from tests.cluster.explanations import wait_for_explanation
 from tests.cluster.images import Images
 from tests.cluster.segments import log_bytes, segment_files, wait_equal
-from tests.runbook.stage import SCENARIO, commit, values_of
+from tests.runbook.stage import ORDERS_0, SCENARIO, commit, values_of
 
 pytestmark = SCENARIO
 
@@ -80,11 +82,36 @@ def test_only_the_records_that_no_copy_has_are_given_up(follow):
         commit(cluster, "orders", b"meanwhile")
 
         operator.run("quorumlog cluster health", status=1, shows="offsets 1 to 1 of orders-0")
+        assert "partitions give-up orders:0 --dry-run" in " ".join(operator.do("cluster", "explain", "orders:0").split())
         operator.run("quorumlog partitions give-up TOPIC", fill=ORDERS, answer="y\n")
 
         operator.sees_recovery()
         kept = [(record.offset, record.value) for record in cluster.records("orders")]
         assert kept == [(0, b"first"), (2, b"third"), (3, b"meanwhile")]
+
+
+def test_a_partition_without_a_whole_replica_needs_an_unclean_election(follow):
+    with LocalCluster(nodes=3) as cluster, follow("PartitionsOffline", cluster) as operator:
+        cluster.create_topic("orders", partitions=1, replicas=2, configs={"min.insync.replicas": 1})
+        cluster.move("orders", to=[2, 3])
+        commit(cluster, "orders", b"both")
+        cluster.stop(2)
+        commit(cluster, "orders", b"only on 3")
+        cluster.stop(3)
+        cluster.start(2)
+        operator.sees_alert(unhealthy="without a leader: orders-0")
+        shutil.rmtree(cluster.nodes[2].data_dir)
+        operator.run("quorumlog format --config node.toml", fill={"node.toml": cluster.nodes[2].config_file})
+        cluster.start(3, wait=False)
+        with Admin(cluster.bootstrap_servers) as admin:
+            wait_for_explanation(admin, 0, "no replica counts as whole", "node 3 is not in sync: the node is up")
+
+        operator.run("quorumlog cluster explain TOPIC:PARTITION", fill=ORDERS_0, shows="no replica counts as whole")
+        operator.run("quorumlog topics elect TOPIC:PARTITION --unclean", "--yes", fill=ORDERS_0)
+
+        operator.sees_recovery()
+        commit(cluster, "orders", b"new")
+        assert values_of(cluster, "orders") == [b"both", b"new"]
 
 
 def test_the_losing_records_of_an_unclean_election_are_salvaged(follow):
