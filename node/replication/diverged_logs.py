@@ -8,8 +8,8 @@ The valid batches behind damage that no replica can repair are saved there, too:
 
 import asyncio
 import logging
-from collections.abc import Callable, Iterable
-from contextlib import closing
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import closing, contextmanager
 from dataclasses import dataclass
 
 from quorumlog.host.ports import Clock, Disk, StorageError, Worker
@@ -25,6 +25,7 @@ from quorumlog.wire.reports import SetAside
 
 from ..tasks import Tasks
 from .effects import Effects
+from .removed_files import restore_removed
 from .strays import (
     INCOMPLETE,
     REASONS,
@@ -128,7 +129,8 @@ class DivergedLogs:
     def is_set_aside(self, partition: Partition, offset: Offset) -> bool:
         """Return whether the follower's records from `offset` on were saved in the current leader epoch."""
         log = partition.log
-        return self._is_saved(diverged_name(log.directory, max(offset, log.start_offset), partition.leader_epoch))
+        name = diverged_name(log.directory, max(offset, log.start_offset), partition.leader_epoch, log.truncations)
+        return self._is_saved(name)
 
     def save_behind_torn_tail(self, partition: Partition, leader_epoch: LeaderEpoch) -> None:
         """Durably copy the valid batches behind a torn tail, which are those of a few seconds. Blocks. Raises StorageError."""
@@ -143,8 +145,9 @@ class DivergedLogs:
 
         Each run of consecutive batches becomes a log of its own, because a gap may have held the end of a transaction.
         """
+        log = partition.log
         runs = _consecutive_runs(batches)
-        names = {offset: diverged_name(partition.log.directory, offset, leader_epoch) for offset in runs}
+        names = {offset: diverged_name(log.directory, offset, leader_epoch, log.truncations) for offset in runs}
         for offset, name in reversed(names.items()):  # in this order, a saved run shows that all later ones are saved
             if not self._is_saved(name):
                 content = b"".join(span.segment.read(span.start, span.end - span.start) for span in runs[offset])
@@ -187,11 +190,12 @@ class DivergedLogs:
         partition = divergence.partition
         log = partition.log
         offset = max(divergence.offset, log.start_offset)
-        name = diverged_name(log.directory, offset, divergence.leader_epoch)
+        name = diverged_name(log.directory, offset, divergence.leader_epoch, divergence.truncations)
         if self._is_saved(name):  # the last process has ended before the truncation
             return
         first, *later = log.segments[log.segments.index(log.segment_at(offset)) :]
-        kept = end_before(first, log.index, offset, at_damage=True)
+        with _reading_source():
+            kept = end_before(first, log.index, offset, at_damage=True)
         size = first.size - kept.size + sum(segment.size for segment in later)
         if not self._has_room(size):
             raise _CannotCopy(f"the disk has no room for a copy of {size} bytes")
@@ -215,12 +219,13 @@ class DivergedLogs:
         if segment.is_pinned or segment not in divergence.partition.log.segments:  # a compaction or retention is at work
             raise _Outdated
         target_path = f"{INCOMPLETE_PATH}/{file_name(base_offset)}"
-        with closing(segment.opened_copy()) as source, closing(self._disk.open(target_path)) as target:
+        restore_removed(divergence.partition, [segment])  # otherwise an empty file would be opened, and copied
+        with _reading_source():
+            source = segment.opened_copy()
+        with closing(source), closing(self._disk.open(target_path)) as target:
             for chunk_position in range(position, source.size, CHUNK_BYTES):
-                try:
+                with _reading_source():
                     chunk = source.read(chunk_position, CHUNK_BYTES)
-                except StorageError as error:
-                    raise _CannotCopy(str(error)) from error
                 target.append([chunk])
                 await self._worker.run(target.sync)
                 self._check_current(divergence)
@@ -236,6 +241,15 @@ class DivergedLogs:
         is_same_log = partition.log.truncations == divergence.truncations and partition.damage == divergence.damage
         if self._is_closing or not is_following or not is_same_log:
             raise _Outdated
+
+
+@contextmanager
+def _reading_source() -> Iterator[None]:
+    """Turn a StorageError into _CannotCopy. Unreadable bytes are not skipped: the fault may pass, and they are the last copy."""
+    try:
+        yield
+    except StorageError as error:
+        raise _CannotCopy(str(error)) from error
 
 
 def _consecutive_runs(batches: Iterable[tuple[StoredSegment, LocatedBatch]]) -> dict[Offset, list[_Span]]:

@@ -46,7 +46,7 @@ class HiddenBatches:
                 committed = _last_record_of(batch)
         if not await is_intact_at_leader(committed=None, accepts_given_up=True):
             raise NotPatched(problem)
-        if await is_intact_at_leader(committed=committed):
+        if _answered(await is_intact_at_leader(committed=committed), problem):
             return
         _check_current(partition, damage)
         self._check_room(sum(batch.header.size for _, batch in batches_beyond_end(partition.log)), problem)
@@ -74,7 +74,7 @@ class HiddenBatches:
                 batches.append((segment, batch))
         if last is None or not _may_have_last_copies(partition, last.leader_epoch):
             return
-        if await self._sources.has_intact(leader, partition, last.offset, last.offset + 1, committed=last):
+        if _answered(await self._sources.has_intact(leader, partition, last.offset, last.offset + 1, committed=last), problem):
             return
         _check_current(partition, damage)
         if size > SAVED_BYTES_MAX:
@@ -96,7 +96,9 @@ class HiddenBatches:
         is_intact_at_leader = partial(self._sources.has_intact, leader, partition, damage.offset, end)
         if not await is_intact_at_leader(committed=None, accepts_given_up=True):
             raise NotPatched(problem)
-        if diverged_logs.is_set_aside(partition, damage.offset) or await is_intact_at_leader(committed=committed):
+        if diverged_logs.is_set_aside(partition, damage.offset):
+            return
+        if _answered(await is_intact_at_leader(committed=committed), problem):
             return
         _check_current(partition, damage)
         diverged_logs.set_aside(partition, damage.offset)
@@ -139,6 +141,13 @@ def _may_have_last_copies(partition: Partition, epoch: LeaderEpoch) -> bool:
     A leader that is alone in the ISR may have a disk that has gone back in time.
     """
     return len(partition.isr) == 1 or partition.follower.may_leader_lack_commits_of(max(0, epoch))
+
+
+def _answered(is_intact: bool | None, problem: str) -> bool:
+    """Return the leader's answer. Raise NotPatched if there is none, because that does not show that it lacks records."""
+    if is_intact is None:
+        raise NotPatched(problem)
+    return is_intact
 
 
 def _last_record_of(batch: LocatedBatch) -> CommittedRecord:

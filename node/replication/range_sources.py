@@ -97,12 +97,12 @@ class RangeSources:
         *,
         committed: CommittedRecord | None,
         accepts_given_up: bool = False,
-    ) -> bool:
+    ) -> bool | None:
         """Return whether another replica has just read all that it has from `start` to `end`, and found it valid.
 
         It must also have the `committed` record, and so the same history up to there. Without `accepts_given_up`, it must
         not have given up a record that this replica still has. A node of an older version cannot tell, and is trusted as that
-        version does.
+        version does. Return None if the node does not answer.
         """
         request = RangeRequest(start_offset=start, end_offset=end, only_checks=True)
         if committed is not None:
@@ -118,7 +118,7 @@ class RangeSources:
         except UnknownMethod:
             return True
         except PeerGone:
-            return False
+            return None
         return True
 
     # --- inside

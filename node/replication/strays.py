@@ -21,12 +21,16 @@ from quorumlog.wire.ids import LeaderEpoch, Offset, TopicPartition
 STRAYS_DIRECTORY = "stray"
 REASONS = "reasons.json"
 INCOMPLETE = "incomplete"
-_DIVERGED_SUFFIX = re.compile(r"\.\d+\.\d+$")
+_DIVERGED_SUFFIX = re.compile(r"\.\d+\.\d+(\.\d+)?$")
 
 
-def diverged_name(log_directory: str, offset: Offset, leader_epoch: LeaderEpoch) -> str:
-    """Return the name under `stray/` for a log's records from `offset` on, which the leader of `leader_epoch` lacks."""
-    return f"{log_directory.rpartition('/')[2]}.{offset}.{leader_epoch}"
+def diverged_name(log_directory: str, offset: Offset, leader_epoch: LeaderEpoch, truncations: int) -> str:
+    """Return the name under `stray/` for a log's records from `offset` on, which the leader of `leader_epoch` lacks.
+
+    After a truncation the same offsets can hold other records, so the name then ends with the log's number of `truncations`.
+    """
+    name = f"{log_directory.rpartition('/')[2]}.{offset}.{leader_epoch}"
+    return f"{name}.{truncations}" if truncations else name
 
 
 def is_diverged(name: str) -> bool:

@@ -5,6 +5,9 @@ from unittest.mock import patch
 
 import pytest
 
+from quorumlog.host.ports import PeerGone, StorageError
+from quorumlog.node.replication.diverged_logs import DivergedLogs
+from quorumlog.node.replication.range_sources import RangeSources
 from quorumlog.wire.giving_up import give_up_offset
 from tests.node.cluster import on_nodes
 from tests.node.replication import test_disk_gone_back as gone_back
@@ -14,6 +17,7 @@ from tests.node.replication.test_range_repairs import (
     consume,
     delete_records,
     isr,
+    leader,
     place_of,
     problem,
     rot,
@@ -33,13 +37,13 @@ def values_in_stray(machine):
     return [value for value in VALUES if content.count(value) == 2]  # as key and as value
 
 
-async def give_up_beyond_the_end_of_node_2(cluster):
-    """While node 2 is down, node 1 gives up a range that begins in the log of node 2, and ends after it."""
+async def give_up_beyond_the_followers_end(cluster):
+    """While the follower is down, the leader gives up a range that begins in the follower's log, and ends after it."""
     await write(cluster, [b"lost" * 20, b"new"])
-    for place in [place_of(cluster[1], offset) for offset in range(FIRST_GIVEN_UP, len(VALUES) + 1)]:
-        cluster[1]._disk.corrupt(*place)
+    for place in [place_of(leader(cluster), offset) for offset in range(FIRST_GIVEN_UP, len(VALUES) + 1)]:
+        leader(cluster)._disk.corrupt(*place)
     await consume(cluster)
-    assert not await delete_records(cluster[1], give_up_offset(FIRST_GIVEN_UP))
+    assert not await delete_records(leader(cluster), give_up_offset(FIRST_GIVEN_UP))
     assert await consume(cluster) == [*VALUES[:FIRST_GIVEN_UP], b"new"]
 
 
@@ -55,7 +59,7 @@ async def crash_with_damage_that_recovery_misses(cluster, node_id):
 def test_a_log_that_ends_inside_a_given_up_range_continues(is_disk_full, tmp_path):
     async def script(cluster):
         await cluster[2].stop()
-        await give_up_beyond_the_end_of_node_2(cluster)
+        await give_up_beyond_the_followers_end(cluster)
         await cluster[2].start()
         if is_disk_full:
             with patch.object(cluster[2].node.replicas.diverged_logs, "_has_room", lambda _: False):
@@ -72,7 +76,7 @@ def test_a_log_that_ends_inside_a_given_up_range_continues(is_disk_full, tmp_pat
 def test_a_log_that_is_corrupt_inside_a_given_up_range_continues():
     async def script(cluster):
         await crash_with_damage_that_recovery_misses(cluster, 2)
-        await give_up_beyond_the_end_of_node_2(cluster)
+        await give_up_beyond_the_followers_end(cluster)
         await cluster[2].start()
         await asyncio.sleep(30)
         assert isr(cluster) == {1, 2}
@@ -95,3 +99,69 @@ async def test_the_records_behind_the_damage_survive_an_unclean_election(cluster
     await asyncio.sleep(30)
     assert (isr(cluster), stored(cluster[3])) == ({2, 3}, [*VALUES[:CORRUPT], b"new"])
     assert values_in_stray(cluster[3]) == VALUES[CORRUPT + 1 : -1]
+
+
+@on_nodes(3, **SETTINGS | ONE_SEGMENT)
+async def test_the_same_offsets_are_set_aside_twice_in_one_leader_epoch(cluster):
+    await cluster.create("t", [3, 2], settings={"unclean.leader.election.enable": "true", "retention.ms": "-1"})
+    await write(cluster, VALUES[:FIRST_GIVEN_UP])
+    await cluster[2].stop()
+    await write(cluster, [b"of the first history"])
+    await gone_back.kill(cluster, 3)
+    await gone_back.start_and_catch_up(cluster, 2)
+    await write(cluster, VALUES[FIRST_GIVEN_UP:])
+    await gone_back.start_and_catch_up(cluster, 3)
+    await cluster[3].stop()
+    await give_up_beyond_the_followers_end(cluster)
+    await gone_back.start_and_catch_up(cluster, 3)
+    assert cluster[3].node.replicas.diverged_logs.count() == 2
+    assert values_in_stray(cluster[3]) == VALUES[FIRST_GIVEN_UP:]
+
+
+def remove_file(disk, segment):
+    disk.delete(segment.path)
+
+
+def fail_next_open(disk, _segment):
+    def fail_once(path):
+        del disk.open
+        raise StorageError(f"cannot open {path}: too many open files")
+
+    disk.open = fail_once
+
+
+@pytest.mark.parametrize("fault", [remove_file, fail_next_open])
+def test_a_fault_of_the_copied_file_costs_no_record(fault):
+    faults, copy_segment = [fault], DivergedLogs._copy
+
+    async def copy_after_fault(self, divergence, segment, *place):
+        if faults:
+            faults.pop()(self._disk, segment)
+        await copy_segment(self, divergence, segment, *place)
+
+    async def script(cluster):
+        await cluster[2].stop()
+        await give_up_beyond_the_followers_end(cluster)
+        await cluster[2].start()
+        await asyncio.sleep(30)
+        assert (faults, isr(cluster), values_in_stray(cluster[2])) == ([], {1, 2}, VALUES[FIRST_GIVEN_UP:])
+
+    with patch.object(DivergedLogs, "_copy", copy_after_fault):
+        scenario(2, **ONE_SEGMENT)(script, [1, 2])
+
+
+def test_a_lost_call_to_the_leader_sets_nothing_aside():
+    errors, responses = [PeerGone("reset")], RangeSources._responses
+
+    def lose_one_check(self, node, partition, request):
+        if errors and request.only_checks and request.high_watermark and not partition.log.is_cut_short:
+            raise errors.pop()
+        return responses(self, node, partition, request)
+
+    async def script(cluster):
+        await crash_with_damage_that_recovery_misses(cluster, 2)
+        await gone_back.start_and_catch_up(cluster, 2)
+        assert (errors, stored(cluster[2]), values_in_stray(cluster[2])) == ([], VALUES, [])
+
+    with patch.object(RangeSources, "_responses", lose_one_check):
+        scenario(2, **ONE_SEGMENT)(script, [1, 2])

@@ -80,7 +80,8 @@ def test_an_empty_directory_of_an_interrupted_copy_does_not_count_as_the_copy(tm
     async def script(cluster):
         await two_older_disks_are_in_sync_first(cluster, IN_EARLY)
         partition = cluster[4].partition("t")
-        cluster[4]._disk.make_directory(f"stray/{diverged_name(partition.log.directory, len(EARLY), partition.leader_epoch)}")
+        name = diverged_name(partition.log.directory, len(EARLY), partition.leader_epoch, partition.log.truncations)
+        cluster[4]._disk.make_directory(f"stray/{name}")
         await reconnect_node_4(cluster)
         assert (state_of(cluster).isr, set_aside(cluster[4], tmp_path)) == ((2, 3, 4), LATE)
 
