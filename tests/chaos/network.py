@@ -14,11 +14,14 @@ import shutil
 import socket
 import subprocess
 from collections.abc import Iterable
+from pathlib import Path
 
 from tests.chaos.targets import TargetError
 
 COMMAND_TIMEOUT_S = 20
 NUMBER_MAX = 200
+CLIENTS_HOST = 254  # the last byte of the clients' address
+IPV6_SETTINGS = Path("/proc/sys/net/ipv6")  # missing if the kernel has no IPv6
 
 
 class NetworkError(TargetError):
@@ -70,24 +73,41 @@ class Network:
         _ip("netns", "add", self._hub)
         _ip("-n", self._hub, "link", "add", "bridge", "type", "bridge")
         _ip("-n", self._hub, "link", "set", "bridge", "up")
-        self._plug_in(254, name=f"qlc{self._number}", namespace=None)
+        self._connect_clients()
         for node in self._nodes:
-            _ip("netns", "add", self._namespace(node))
-            _ip("-n", self._namespace(node), "link", "set", "lo", "up")
-            self._plug_in(node, name="eth0", namespace=self._namespace(node))
-            self._firewall(node, "-F")  # refuses here and now where there is no firewall
+            self._connect_node(node)
 
-    def _plug_in(self, host: int, *, name: str, namespace: str | None) -> None:
-        """A cable from the bridge to a namespace, or to the one that we are in."""
-        into = ["netns", namespace] if namespace else []
-        where = ["-n", namespace] if namespace else []
+    def _connect_clients(self) -> None:
+        """Connect this process's namespace to the bridge, without adding an address to any of its interfaces.
+
+        Chromium aborts its requests with ERR_NETWORK_CHANGED whenever an interface gains or loses an address, which would
+        fail the browser tests that run at the same time. A local route lets the clients use an address without that.
+        """
+        interface, address = f"qlc{self._number}", self.address(CLIENTS_HOST)
+        self._add_link(CLIENTS_HOST, interface)
+        if IPV6_SETTINGS.exists():
+            _ip("link", "set", interface, "addrgenmode", "none")  # no link-local address
+        _ip("link", "set", interface, "up")
+        _ip("route", "add", "local", address, "dev", interface)
+        _ip("route", "add", f"{self.address(0)}/24", "dev", interface, "src", address)
+
+    def _connect_node(self, node: int) -> None:
+        """Create the node's namespace, and connect it to the bridge."""
+        namespace = self._namespace(node)
+        interface = f"qlc{self._number}x{node}"  # it is created in this process's namespace, where the name must be free
+        _ip("netns", "add", namespace)
+        _ip("-n", namespace, "link", "set", "lo", "up")
+        self._add_link(node, interface)
+        _ip("link", "set", interface, "netns", namespace, "name", "eth0")
+        _ip("-n", namespace, "address", "add", f"{self.address(node)}/24", "dev", "eth0")
+        _ip("-n", namespace, "link", "set", "eth0", "up")
+        self._firewall(node, "-F")  # refuses here and now where there is no firewall
+
+    def _add_link(self, host: int, interface: str) -> None:
+        """Create a veth pair between a new interface in this process's namespace and a port of the bridge."""
         port = f"port-{host}"
-        draft = f"{self._hub[:-4]}x{host}"  # both ends are born here, so the name must be free here
-        _ip("link", "add", draft, "type", "veth", "peer", "name", port, "netns", self._hub)
-        _ip("link", "set", draft, *into, "name", name)
+        _ip("link", "add", interface, "type", "veth", "peer", "name", port, "netns", self._hub)
         _ip("-n", self._hub, "link", "set", port, "master", "bridge", "up")
-        _ip(*where, "address", "add", f"198.18.{self._number}.{host}/24", "dev", name)
-        _ip(*where, "link", "set", name, "up")
 
     def _firewall(self, node: int, *words: str) -> None:
         _run(*self.command_prefix(node), _path_of("iptables"), "-w", *words)

@@ -1,5 +1,6 @@
 """The machine's faults are sharp: a cut link drops one direction, a full disk takes nothing. Needs root."""
 
+import json
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -93,6 +94,14 @@ def test_two_networks_live_side_by_side(network: Network) -> None:
     assert other.address(1) != network.address(1)
     other.close()
     assert asked(network, 1, 2) == "reached"
+
+
+@pytest.mark.needs("networks")
+def test_a_network_adds_no_address_to_the_machine(network: Network) -> None:
+    """A new address, of IPv4 or IPv6, would abort the requests of the browser tests that run at the same time."""
+    [route] = json.loads(subprocess.check_output(["ip", "-json", "route", "get", network.address(1)], timeout=20))
+    [interface] = json.loads(subprocess.check_output(["ip", "-json", "address", "show", route["dev"]], timeout=20))
+    assert interface["addr_info"] == []
 
 
 @pytest.mark.needs("mounts")
