@@ -42,7 +42,7 @@ class DelayWatch:
                 self._check_sets(self._image, sight.now)
             for partition in node.replicas.partitions.values():
                 if partition.role is ReplicaRole.LEADER:
-                    self._check_commits(partition, sight.now)
+                    self._check_commits(partition, sight)
 
     def _check_sets(self, image: Image, now: float) -> None:
         for node_id, broker in image.brokers.items() if self._sick is None else ():
@@ -57,7 +57,14 @@ class DelayWatch:
                 elif 2 * len(state.isr) <= len(state.replicas) and state != self._left_by_fencing.get((topic.name, number)):
                     raise Violation("probation-keeps-a-majority", f"{topic.name}-{number}: {state}")
 
-    def _check_commits(self, partition, now: float) -> None:
+    def _has_sick_leader(self, partition, sight: Sight) -> bool:
+        """Return whether the sick node leads the partition, or a healthy member of the ISR has not learned of its successor."""
+        images = [sight.nodes[node_id].cluster.image for node_id in partition.isr if node_id != self._sick]
+        states = [image.partition(*partition.tp) for image in images]
+        return partition.node_id == self._sick or any(state is not None and state.leader == self._sick for state in states)
+
+    def _check_commits(self, partition, sight: Sight) -> None:
+        now = sight.now
         if self._sick is None or now >= self._until or len(partition.replicas) < 3:
             return
         if self._image.partition(*partition.tp).leader_epoch != partition.leader_epoch:
@@ -65,7 +72,7 @@ class DelayWatch:
         if partition.node_id == self._sick and now > self._since + LEADER_FELT_S:
             raise Violation("sick-leader-hands-over", f"node {self._sick} leads {partition.tp} after {now - self._since:.1f} s")
         waiting = self._appended[partition.tp, partition.leader_epoch]
-        felt_s = LEADER_FELT_S if self._is_controller or partition.node_id == self._sick else FOLLOWER_FELT_S
+        felt_s = LEADER_FELT_S if self._is_controller or self._has_sick_leader(partition, sight) else FOLLOWER_FELT_S
         is_new = partition.log_end_offset > max(partition.high_watermark, waiting[-1][0] if waiting else 0)
         if is_new and now > self._since + felt_s:
             waiting.append((partition.log_end_offset, now))
