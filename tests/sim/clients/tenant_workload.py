@@ -85,20 +85,29 @@ class TenantWorkload:
             await one.close()
 
     async def _fill(self, client: Client, topic: str) -> None:
+        """Produce until each partition refuses at the tenant's limit.
+
+        The old copy of a moved replica counts until the nodes have measured again. An early refusal in that time is retried.
+        """
         most, slack = self._plan.stored_max, len(BATCH) * round(KNOWN_AFTER_S / FILL_PAUSE_S)
         open_partitions = [0, 1, 2]
+        replicas, moved_at = self._watch.replicas_of(topic), float("-inf")
         while open_partitions:
             partition = open_partitions.pop(0)
             code = None
             with suppress(ConnectionError):
                 code = await self._produce(client, topic, partition)
+            if (current_replicas := self._watch.replicas_of(topic)) != replicas:
+                replicas, moved_at = current_replicas, self._now()
             stored = self._watch.stored("a")
             if stored > most + slack:
                 raise Violation("tenants-keep-limits", f"tenant a stores {stored} bytes; its limit is {most}, the slack {slack}")
             if code != ErrorCode.policy_violation:
                 open_partitions.append(partition)
             elif stored + len(BATCH) < most:
-                raise Violation("tenants-get-their-room", f"tenant a is refused at {stored} bytes; its limit is {most}")
+                if self._now() > moved_at + KNOWN_AFTER_S:
+                    raise Violation("tenants-get-their-room", f"tenant a is refused at {stored} bytes; its limit is {most}")
+                open_partitions.append(partition)
             await asyncio.sleep(FILL_PAUSE_S)
 
     # --- the operator

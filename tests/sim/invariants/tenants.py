@@ -91,6 +91,10 @@ class TenantWatch:
     def topics_of(self, tenant: str) -> list[str]:
         return sorted(topic for topic in self._newest().topics if topic.startswith(PREFIXES[tenant]))
 
+    def replicas_of(self, topic: str) -> dict[int, set[int]]:
+        """Return the nodes that are assigned to each partition of the topic."""
+        return {number: set(state.replicas) for number, state in self._newest().topics[topic].partitions.items()}
+
     def leader_of(self, topic: str, partition: int) -> int | None:
         state = self._newest().partition(topic, partition)
         return None if state is None or state.leader < 0 else state.leader
