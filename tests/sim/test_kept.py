@@ -9,6 +9,8 @@ from tests.sim.run import DRAWINGS
 
 from .test_seeds import failures, simulate
 
+PARTS = 4  # on a slow and busy machine, all plans together exceed the timeout of one command
+
 
 @pytest.mark.parametrize("workload", sorted(DRAWINGS))
 @pytest.mark.slow
@@ -23,8 +25,10 @@ def test_a_kept_plan_is_read_as_it_was(workload: str, tmp_path: Path, monkeypatc
 
 @pytest.mark.slow
 @pytest.mark.timeout(320)
-def test_what_failed_once_does_not_fail_again() -> None:
+@pytest.mark.parametrize("part", range(PARTS))
+def test_what_failed_once_does_not_fail_again(part: int) -> None:
     """`python -m tests.sim again`: all plans of `tests/sim/plans`."""
-    verdict = simulate("again")
+    names = kept.names()[part::PARTS]
+    verdict = simulate("again", *names)
     assert failures(verdict) == []
-    assert verdict["runs"] == len(kept.names())
+    assert verdict["runs"] == len(names)
