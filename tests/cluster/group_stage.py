@@ -163,7 +163,8 @@ class Members:
         assert process.stdout is not None
         with process.stdout:
             for line in process.stdout:
-                self._hear(number, line.split())
+                if line.endswith("\n"):  # a member can be killed in the middle of a line
+                    self._hear(number, line.split())
 
     def _hear(self, number: int, words: list[str]) -> None:
         match words[0]:
