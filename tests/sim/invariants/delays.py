@@ -58,10 +58,18 @@ class DelayWatch:
                     raise Violation("probation-keeps-a-majority", f"{topic.name}-{number}: {state}")
 
     def _has_sick_leader(self, partition, sight: Sight) -> bool:
-        """Return whether the sick node leads the partition, or a healthy member of the ISR has not learned of its successor."""
+        """Return whether the sick node leads the partition, or is fenced and still the leader for a member of the ISR.
+
+        A broker that gets its metadata from a silent voter learns of the failover only at its next heartbeat. A voter that is
+        merely slow is no excuse: brokers must leave it when its probation begins.
+        """
+        if partition.node_id == self._sick:
+            return True
+        if self._image.is_live(self._sick):
+            return False
         images = [sight.nodes[node_id].cluster.image for node_id in partition.isr if node_id != self._sick]
         states = [image.partition(*partition.tp) for image in images]
-        return partition.node_id == self._sick or any(state is not None and state.leader == self._sick for state in states)
+        return any(state is not None and state.leader == self._sick for state in states)
 
     def _check_commits(self, partition, sight: Sight) -> None:
         now = sight.now
