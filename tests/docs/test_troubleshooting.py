@@ -5,7 +5,7 @@ import re
 from tests.docs.blocks import ROOT
 
 PAGE = ROOT / "docs" / "guides" / "troubleshooting.md"
-OUR_SECTIONS = ("A command fails", "A node exits or warns", "Records are damaged")
+OUR_SECTIONS = ("A command fails", "A node exits or warns", "Records are damaged", "The console does not open")
 # The source builds these messages from several strings.
 PARTS = {
     "has no leader (LEADER_NOT_AVAILABLE)": ('leader_not_available, f"… has no leader"',),
@@ -31,7 +31,8 @@ def occurs(message: str, source: str) -> bool:
 
 def test_our_quoted_messages_are_in_the_source() -> None:
     packages = [marker.parent for marker in ROOT.glob("*/py.typed")]
-    source = "\n".join(path.read_text(encoding="utf-8") for package in packages for path in package.rglob("*.py"))
+    paths = [path for package in packages for pattern in ("*.py", "*.html") for path in package.rglob(pattern)]
+    source = "\n".join(path.read_text(encoding="utf-8") for path in paths)
     messages = [message for heading in OUR_SECTIONS for message in messages_in(heading)]
     assert len(messages) > 20
     assert [part for message in messages for part in PARTS.get(message, [message]) if not occurs(part, source)] == []
