@@ -39,6 +39,7 @@ from tests.sim.run import DRAWINGS, Result, again, healthy_plan, run_plan, run_s
 from tests.sim.shrink import Shrinker
 
 FAILURES_SHOWN = 20
+RUNS_PER_PROGRESS_LINE = 100  # for logs, which show no progress bar
 Item = TypeVar("Item")
 console = Console(stderr=True)
 
@@ -210,6 +211,8 @@ def tell_many(items: Collection[Item], run: Callable[[Item], Result], output: st
             if result.failure is not None:
                 console.print(f"{result.again}: {result.failure}", markup=False, highlight=False)
             progress.advance(task)
+            if not console.is_terminal and len(results) % RUNS_PER_PROGRESS_LINE == 0:
+                console.print(f"{len(results):,} of {len(items):,} runs done", highlight=False)
     results.sort(key=lambda result: result.seed)
     failed = [result for result in results if result.failure is not None]
     if output == "json":
