@@ -129,8 +129,8 @@ wheels: $(INSTALLED) ## try the last commit's wheel in empty environments; PYTHO
 lowest: $(INSTALLED) ## run the README's test and each group of commands with the lowest allowed dependencies
 	$(BIN)/python -m tests.packaging.lowest
 
-release: $(INSTALLED) ## wheel, sdist, SBOM, image, chart and changelog of VERSION=0.5.0; ARGS=--dry-run only checks (docs/development/releases.md)
-	@test -n "$(VERSION)" || { echo "make: name the version: make release VERSION=0.5.0" >&2; exit 2; }
+release: $(INSTALLED) ## wheel, sdist, SBOM, image, chart and changelog of VERSION=0.6.0; ARGS=--dry-run only checks (docs/development/releases.md)
+	@test -n "$(VERSION)" || { echo "make: name the version: make release VERSION=0.6.0" >&2; exit 2; }
 	$(BIN)/python -m tools.release "$(VERSION)" $(ARGS)
 
 clean: ## remove what make made, .venv included

@@ -4,7 +4,7 @@ Each version of quorumlog supports a range of levels. The cluster has one, which
 every node runs a new version. Before that, new nodes write nothing that the old ones cannot read, and each node can return to the
 old version.
 
-docs/development/releases.md says what needs a level. Levels 1 to 4 are released and never change. To add one:
+docs/development/releases.md says what needs a level. Levels 1 to 5 are released and never change. To add one:
 
 1. Add the level to `Levels` below and to docs/operations/upgrades.md.
 2. Let the controller write the new thing only if `image.level` is high enough. A feature has its level in `metadata/features/`.

@@ -1,7 +1,7 @@
 """Makes a release: a version of its own in CHANGELOG.md, a tagged commit, a wheel, an sdist, an SBOM, an image, a Helm chart.
 
-python -m tools.release 0.5.0 --dry-run     check everything, and show what would be done
-python -m tools.release 0.5.0
+python -m tools.release 0.6.0 --dry-run     check everything, and show what would be done
+python -m tools.release 0.6.0
 
 Everything is built in a temporary copy of the commit first. If a step fails, the repository is as it was.
 docs/development/releases.md describes what to do before and after it.
@@ -61,7 +61,7 @@ def plan(root: Path, version: str, today: datetime.date) -> Release:
     project, changelog = (root / "pyproject.toml").read_text(), (root / "CHANGELOG.md").read_text()
     newest = max(Version(one.version) for one in read_releases(root / RELEASES))
     if VERSION.fullmatch(version) is None:
-        raise Refused(f"{version!r} is no version such as 0.5.0")
+        raise Refused(f"{version!r} is no version such as 0.6.0")
     if _git(root, "tag", "--list", f"v{version}") or f"## [{version}]" in changelog or Version(version) <= newest:
         raise Refused(f"version {version} exists: the newest is {newest}")
     before, heading, after = changelog.partition(UNRELEASED)
@@ -190,7 +190,7 @@ def run(command: Sequence[str], directory: Path, timeout_s: float) -> str:
 
 def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m tools.release", description="See docs/development/releases.md.")
-    parser.add_argument("version", help="such as 0.5.0")
+    parser.add_argument("version", help="such as 0.6.0")
     parser.add_argument("--dry-run", action="store_true", help="check everything, and change nothing")
     arguments = parser.parse_args()
     try:

@@ -15,7 +15,7 @@ permissions:
   contents: read
 
 env:
-  QUORUMLOG: https://packages.example/quorumlog-0.4.0-py3-none-any.whl # the wheel of a release, where you keep it
+  QUORUMLOG: https://packages.example/quorumlog-0.5.0-py3-none-any.whl # the wheel of a release, where you keep it
 
 jobs:
   check:

@@ -16,7 +16,7 @@ ARCHITECTURE = [ROOT / "ARCHITECTURE.md", *sorted((ROOT / "docs" / "architecture
 PAGES = [*sorted(ROOT.glob("*.md")), *sorted((ROOT / "docs").rglob("*.md"))]
 FOLDERS = sorted(path.parent.name for path in ROOT.glob("*/__init__.py"))
 SHIPPED = [folder for folder in FOLDERS if folder not in ("tests", "tools")]
-RELEASED_COMMITS = ("93c1ce2", "6a475b0", "996e0cd", "24fd570")
+RELEASED_COMMITS = ("93c1ce2", "6a475b0", "996e0cd", "24fd570", "86562a5")
 INHERITANCE_DEPTH_MAX = 5
 
 CLASS = re.compile(r"^class (\w+)([^\n]*)\n(.*?)(?=^\S|\Z)", re.MULTILINE | re.DOTALL)
