@@ -22,10 +22,10 @@ print(*sum(extras, project['dependencies']), sep='\n')" "$EXTRAS" > requirements
         yaml/*.so msgpack/*.so cryptography/hazmat/bindings/*.so \
         && find . -type d -name tests -prune -exec rm -r {} +) \
     && bash image-root.sh /opt/quorumlog /image \
-    && install -d -o quorumlog -m 0700 /image/certs /image/var/lib/quorumlog
+    && install -d -o quorumlog -m 0700 /image/certs /image/home/quorumlog /image/var/lib/quorumlog
 COPY . .
 RUN pip --python /opt/quorumlog install --no-cache-dir --disable-pip-version-check --no-deps . \
-    && cp deploy/container.sh /opt/quorumlog
+    && cp deploy/container.sh deploy/healthcheck.sh /opt/quorumlog
 
 # Of the base, the image has only what deploy/image-root.sh has copied.
 FROM scratch
@@ -40,11 +40,5 @@ ENV PATH=/opt/quorumlog/bin:/usr/local/bin:/usr/bin \
 USER quorumlog
 VOLUME ["/var/lib/quorumlog"]
 STOPSIGNAL SIGTERM
-# The check ignores http_proxy and https_proxy: a proxy cannot reach this container's loopback interface.
-HEALTHCHECK --interval=5s --timeout=4s --start-period=15s --retries=3 CMD ["python", "-c", "\
-import os, ssl, urllib.request; \
-port = os.environ['QUORUMLOG_HTTP_LISTEN'].rpartition(':')[2]; \
-scheme = 'https' if os.environ.get('QUORUMLOG_HTTP_TLS', '').lower() == 'true' else 'http'; \
-os.environ['no_proxy'] = '*'; \
-urllib.request.urlopen(f'{scheme}://127.0.0.1:{port}/readyz', timeout=3, context=ssl._create_unverified_context())"]
+HEALTHCHECK --interval=5s --timeout=4s --start-period=15s --retries=3 CMD ["bash", "/opt/quorumlog/healthcheck.sh"]
 CMD ["sh", "/opt/quorumlog/container.sh"]

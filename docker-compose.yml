@@ -23,6 +23,7 @@ x-image: &image
 x-environment: &environment
   QUORUMLOG_CLUSTER_ID: ${QUORUMLOG_CLUSTER_ID:-compose}
   QUORUMLOG_VOTERS: 1@node-1:9192,2@node-2:9192,3@node-3:9192
+  QUORUMLOG_DEFAULT_SERVERS: node-1:9092,node-2:9092,node-3:9092  # for the commands of `docker-compose exec`
   QUORUMLOG_KAFKA_PROTOCOLS: HOST:PLAINTEXT,NETWORK:PLAINTEXT
   QUORUMLOG_ALLOW_ANONYMOUS_NETWORK_ACCESS: "true"  # the ports are published on QUORUMLOG_HOST_ADDRESS only
   QUORUMLOG_AUTHORIZATION: ${QUORUMLOG_AUTHORIZATION:-auto}
@@ -37,9 +38,14 @@ x-node: &node
   <<: *image
   restart: unless-stopped
   stop_grace_period: 30s
+  working_dir: /tmp  # commands such as `support-bundle` write there
   depends_on:
     certs:
       condition: service_completed_successfully
+
+# Succeeds if GET of the path $2 at the port $1 does. A Python would cost more CPU time than the idle service.
+x-http-check: &http-check >-
+  exec 3<>/dev/tcp/127.0.0.1/$$1 && printf 'GET %s HTTP/1.0\r\nHost: 127.0.0.1\r\n\r\n' $$2 >&3 && grep -c '^HTTP/1.. 200' <&3
 
 services:
   certs: # makes what is missing of the CA and the certificates for mutual TLS between the nodes, then ends
@@ -102,7 +108,7 @@ services:
     ports: ["127.0.0.1:${QUORUMLOG_CONSOLE_PORT:-19080}:19080"]
     volumes: ["console:/var/lib/quorumlog"]
     healthcheck:
-      test: ["CMD", "env", "no_proxy=*", "python", "-c", "import urllib.request; urllib.request.urlopen('http://127.0.0.1:19080/', timeout=3)"]
+      test: ["CMD", "bash", "-c", *http-check, "-", "19080", "/"]
       interval: 15s
     depends_on:
       certs:
@@ -118,7 +124,7 @@ services:
     ports: ["127.0.0.1:${QUORUMLOG_GATEWAY_PORT:-19082}:19082"]
     volumes: ["console:/var/lib/quorumlog:ro"]
     healthcheck:
-      test: ["CMD", "env", "no_proxy=*", "python", "-c", "import urllib.request; urllib.request.urlopen('http://127.0.0.1:19082/healthz', timeout=3)"]
+      test: ["CMD", "bash", "-c", *http-check, "-", "19082", "/healthz"]
       interval: 15s
     depends_on:
       certs:
