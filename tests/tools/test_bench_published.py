@@ -51,13 +51,25 @@ def test_each_row_has_a_step_and_each_step_a_workload() -> None:
     assert {row[0] for row in rows.ROWS} <= set(plan.WORKLOADS) <= set(WORKLOADS)
 
 
-def test_the_readme_has_medians_and_names_a_row_in_which_kafka_is_ahead() -> None:
-    values = [9000, 1000, 2040], [4080, 5000, 3000]
-    data = data_of(rows.CONSUME, RECORDS_S, *values)
-    assert rows.headlines(data).endswith("\n| One consumer, records of 1 KiB | 2,000 records/s | 4,100 records/s |")
+def test_the_readme_rounds_its_medians_like_the_full_table() -> None:
+    data = data_of(rows.PRODUCE, RECORDS_S, [9000, 1000, 2040.3], [4080, 5000, 3000])
+    assert rows.headlines(data).endswith("\n| One producer, records of 1 KiB | 2,040 records/s | 4,080 records/s |")
     assert rows.table(data, rows.labels(data)).endswith("| 2,040 (1,000 to 9,000) | 4,080 (3,000 to 5,000) | 0.50 |")
-    other = data_of(("throughput", "100 B, one producer", "rate"), RECORDS_S, *values)
-    assert rows.headlines(other).endswith("Other rows in which Kafka is ahead: Produce 100 bytes, one producer.")
+
+
+@pytest.mark.parametrize(
+    ("row", "unit", "theirs", "added"),
+    [
+        (rows.CONSUME, RECORDS_S, [700, 800, 900], ["| Consume 1 KiB, one consumer | 500 records/s | 800 records/s |"]),
+        (rows.CONSUME, RECORDS_S, [550, 800, 900], []),
+        (rows.CONSUME, RECORDS_S, [100, 200, 300], []),
+        (rows.START, S, [100, 200, 300], ["| Start of an empty cluster | 500 s | 200 s |"]),
+        (rows.START, S, [100, 200, 450], []),
+        (rows.START, S, [700, 800, 900], []),
+    ],
+)
+def test_the_readme_adds_a_row_if_kafka_is_ahead_and_the_ranges_do_not_overlap(row, unit, theirs, added) -> None:
+    assert rows.headlines(data_of(row, unit, [400, 500, 600], theirs)).splitlines()[2:] == added
 
 
 @pytest.mark.parametrize(
@@ -200,7 +212,7 @@ def test_a_peer_that_gave_up_in_most_rounds_has_a_row_that_says_so(values) -> No
     for round_ in (2, 3):
         data.figures.add("latency", KAFKA, round_, [GAVE_UP])
     assert "| none: Kafka does not keep up |" in rows.table(data, rows.labels(data))
-    assert "| 1 ms | does not keep up |" in rows.headlines(data)
+    assert "| 1.00 ms | does not keep up |" in rows.headlines(data)
 
 
 @pytest.mark.parametrize(

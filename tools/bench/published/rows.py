@@ -4,7 +4,6 @@ import re
 from collections.abc import Iterator
 from typing import Any
 
-from tools.bench import plot
 from tools.bench.figures import ACKNOWLEDGED, DELIVERED, NEW_CLIENT, OURS, READ, READ_BY_JAVA, SUSTAINED, Figures, Key
 from tools.bench.published import plan
 from tools.bench.published.costs import PER_MB, costs_of
@@ -88,17 +87,18 @@ ROWS = {
 HEADLINES = {
     ORDINARY_CPU: "300 partitions, three groups, {case}: CPU time",
     ORDINARY_LATENCY: "The same load: time to the consumer, p50",
-    SMALL_BATCH: "Small batches over 99 partitions: CPU time for each",
+    SMALL_BATCH: "Small batches over 99 partitions: CPU time per batch",
     PRODUCE: "One producer, records of 1 KiB",
     CONSUME: "One consumer, records of 1 KiB",
     LATENCY: "Time to an acknowledgment at 100 records/s, p50",
     KILL: "Failover after `kill -9` of a leader",
     DEAD_NEW: "Failover after a leader's machine dies, for a new producer",
-    DEAD: "The same for a connected librdkafka producer, with its default timeouts",
+    DEAD: "Failover after a leader's machine dies, for a connected librdkafka producer with default timeouts",
     START: "Start of three nodes",
     MEMORY: "Memory of three idle nodes (PSS)",
     KIT: "Start of a cluster in a test, after the first one",
 }
+README_ROWS = (ORDINARY_CPU, SMALL_BATCH, PRODUCE, LATENCY, KILL, DEAD, MEMORY)
 
 
 def labels(data: Data) -> dict[Key, str]:
@@ -150,29 +150,31 @@ def _ratio(figures: Figures, key: Key) -> str:
 
 
 def kafka_is_ahead(figures: Figures, key: Key) -> bool:
-    """Whether its median is better, or it keeps up with a rate with which quorumlog does not."""
+    """Return whether Kafka's worst value beats quorumlog's best one, or only Kafka keeps up with the rate."""
     if figures.ratio(key, KAFKA):
-        return plot.advantage(figures, key, KAFKA)[0] < 1
+        ours = figures.values(key, OURS)
+        theirs = figures.values(key, KAFKA)
+        return min(theirs) > max(ours) if key[3].more_is_better else max(theirs) < min(ours)
     return bool(figures.values(key, KAFKA)) and figures.is_behind(key, OURS) and not figures.is_behind(key, KAFKA)
 
 
 def headlines(data: Data) -> str:
-    """A small table for the README. Other rows in which Kafka is ahead are named below it."""
-    shown = headline_labels(data)
+    """Return the README's table: the rows of README_ROWS, and each other row in which Kafka is ahead."""
+    chosen = {data.key(*row) for row in README_ROWS}
+    shown = {key: label for key, label in headline_labels(data).items() if key in chosen}
+    shown |= {key: label for key, label in labels(data).items() if key not in chosen and kafka_is_ahead(data.figures, key)}
     lines = ["| | quorumlog | Kafka |", "|---|--:|--:|"]
-    lines += [f"| {label} | {' | '.join(_rounded(data.figures, key, name) for name in NAMES)} |" for key, label in shown.items()]
-    if ahead := [label for key, label in labels(data).items() if key not in shown and kafka_is_ahead(data.figures, key)]:
-        lines += ["", f"Other rows in which Kafka is ahead: {'; '.join(ahead)}."]
+    lines += [f"| {label} | {' | '.join(_median(data.figures, key, name) for name in NAMES)} |" for key, label in shown.items()]
     return "\n".join(lines)
 
 
-def _rounded(figures: Figures, key: Key, name: str) -> str:
-    """The median with two significant digits: runs differ by more than the third one."""
+def _median(figures: Figures, key: Key, name: str) -> str:
+    """Return a system's median with its unit, rounded as in the full tables."""
     if figures.is_behind(key, name):
         return "does not keep up"
     if (median := figures.median(key, name)) is None:
         return ""
-    return f"{float(f'{median:.2g}'):,.10g} {key[3].name}"
+    return f"{number(median)} {key[3].name}"
 
 
 def hardware_and_versions(data: Data) -> str:
