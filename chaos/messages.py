@@ -1,6 +1,6 @@
 """What the command and its worker send to each other."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from .load.ledger import Counts
 
@@ -19,6 +19,7 @@ class Survey:
     problems: list[str]
     warnings: list[str]
     may_see_voters: bool = True
+    versions: dict[int, str] = field(default_factory=dict)  # of the nodes that report one
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,6 +53,15 @@ class Outage:
 
 
 @dataclass(frozen=True, slots=True)
+class LeaderChange:
+    """The time at which a node first reported a new leader, on the history's clock."""
+
+    at_s: float
+    partition: int | None  # of the producers' topic; None for the metadata quorum, whose leader is the controller
+    leader: int | None
+
+
+@dataclass(frozen=True, slots=True)
 class LoadStatus:
     """The state of a load at the time `now` of its history."""
 
@@ -61,3 +71,4 @@ class LoadStatus:
     history: str  # the next lines of the history
     waiting_for: str  # the part of the load that has not succeeded yet, if any
     complaints: list[str] | None  # what the load could not complete; None until it has ended
+    leaders: list[LeaderChange] = field(default_factory=list)

@@ -2,14 +2,14 @@
 
 import random
 import shlex
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 
 from quorumlog.admin.wording import counted, ids_text
 
 from .errors import ChaosError
 from .messages import LoadPlan, Survey
-from .targets.target import Target
+from .targets.target import FAULTS, Target
 
 REPLICAS = 3
 PARTITIONS_PER_NODE = 2
@@ -41,6 +41,7 @@ class Plan:
     fault_s: float
     recovery_s: float
     nodes_down: int = 1
+    max_pause_s: float | None = None
 
     @property
     def health_command(self) -> str:
@@ -62,6 +63,20 @@ class Plan:
                 others = rng.sample([node for node in nodes if node != first], self.nodes_down - 1)
                 seconds = round(self.fault_s * rng.uniform(0.6, 1.0), 1)
                 yield Fault(kind, tuple(sorted([first, *others])), seconds, round(self.fault_s * rng.uniform(0.3, 0.6), 1))
+
+    def left_out(self, injected: Collection[str], *, has_ended_early: bool = False) -> dict[str, str]:
+        """Return the kinds of faults that are not among `injected`, each with the reason. A run that only verifies has none."""
+        if self.target is None or not self.kinds:
+            return {}
+        reasons = {}
+        for kind in (kind for kind in FAULTS if kind not in injected):
+            if kind not in self.target.kinds:
+                reasons[kind] = "not possible with this target"
+            elif kind not in self.kinds:
+                reasons[kind] = "not in --faults"
+            else:
+                reasons[kind] = "the run ended early" if has_ended_early else "needs a longer --duration"
+        return reasons
 
     def require_safe(self, *, may_lose_majority: bool) -> None:
         """Raise ChaosError if the target is not this cluster, or if the cluster cannot bear the faults."""

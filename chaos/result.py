@@ -8,13 +8,15 @@ from typing import Any
 from quorumlog.admin.wording import counted
 from quorumlog.checker.analysis import Anomaly
 from quorumlog.checker.operations import Operation, Outcome
+from quorumlog.checker.timeline import Silence
 
 from .load.once import wrongly_moved
-from .messages import LoadPlan, Outage
+from .messages import LeaderChange, LoadPlan, Outage
 from .pauses import longest, read_waits, write_waits
 from .tally import Tally, final_reads, tally
 
 HELD, VIOLATED, INCONCLUSIVE = "held", "violated", "inconclusive"
+TOO_SLOW = "too-slow"
 
 
 @dataclass(slots=True)
@@ -26,6 +28,7 @@ class Injected:
     begin: float
     end: float
     stops_cluster: bool = False  # so many nodes fail that no other one may answer
+    recovery_begin: float | None = None  # when the run began to undo it, if the cluster then recovered
 
     def explains(self, outage: Outage) -> bool:
         return outage.node in self.nodes and outage.begin <= self.end and (outage.end is None or outage.end > self.begin)
@@ -45,6 +48,8 @@ class Course:
     outages: list[Outage] = field(default_factory=list)
     gaps: list[str] = field(default_factory=list)  # why the run is no proof
     repairs: list[str] = field(default_factory=list)  # what the user must do
+    leaders: list[LeaderChange] = field(default_factory=list)
+    left_out: dict[str, str] = field(default_factory=dict)  # kinds of faults, with the reasons
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,6 +62,21 @@ class FaultResult:
     lasted_s: float
     write_pause_s: float | None
     read_pause_s: float | None
+    fault_s: float | None = None  # the two parts of `lasted_s`, if they are known
+    recovery_s: float | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class LongPause:
+    """The longest pause of the kind "write" or "read", which has exceeded the user's limit."""
+
+    kind: str
+    at_s: float
+    pause_s: float
+    limit_s: float
+
+    def __str__(self) -> str:
+        return f"a {self.kind} pause of {self.pause_s:g} s began at {self.at_s:g} s; --max-pause is {self.limit_s:g} s"
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,11 +89,16 @@ class Result:
     gaps: list[str]
     repairs: list[str]
     period: tuple[float, float]  # between the start of the clients and the last read
+    leaders: list[LeaderChange]
+    left_out: dict[str, str]
+    long_pauses: list[LongPause]
 
     @property
     def outcome(self) -> str:
         if not self.records.verdict.is_clean or self.records.altered:
             return VIOLATED
+        if self.long_pauses:
+            return TOO_SLOW
         return INCONCLUSIVE if self.gaps else HELD
 
     @property
@@ -81,6 +106,7 @@ class Result:
         return {
             HELD: f"The guarantees held through {counted(len(self.faults), 'fault')}",
             VIOLATED: "The guarantees were violated",
+            TOO_SLOW: "Clients had to wait too long",
             INCONCLUSIVE: "This run proved nothing",
         }[self.outcome]
 
@@ -100,15 +126,20 @@ class Result:
             "transactions": self.transactions,
             "anomalies": self.anomalies,
             "faults": [asdict(fault) for fault in self.faults],
+            "left_out": self.left_out,
+            "long_pauses": [asdict(pause) for pause in self.long_pauses],
+            "leaders": [asdict(change) for change in self.leaders],
             "reasons": self.gaps,
             "repairs": self.repairs,
         }
 
 
-def judge(operations: Sequence[Operation], course: Course, load: LoadPlan) -> Result:
+def judge(operations: Sequence[Operation], course: Course, load: LoadPlan, *, max_pause_s: float | None = None) -> Result:
     """Judge a run by its history."""
     records = _with_copies(tally(operations), operations, load)
-    faults = _faults(operations, course, load.topics[0])
+    writes = write_waits(operations, load.topics[0], course.end)
+    reads = read_waits(operations, load.topics[0])
+    faults = _faults(course, writes=writes, reads=reads)
     gaps = list(course.gaps)
     if records.unverified:
         gaps.append(f"{counted(records.unverified, 'acknowledged record')} could not be read again")
@@ -117,7 +148,28 @@ def judge(operations: Sequence[Operation], course: Course, load: LoadPlan) -> Re
     if not faults and not gaps:
         gaps.append("no node failed during the load. Name a target, run for longer, or cause a fault yourself")
     transactions = sum(operation.kind == "txn" and operation.outcome is Outcome.OK for operation in operations)
-    return Result(records, transactions, faults, gaps, list(course.repairs), (course.begin, course.end))
+    return Result(
+        records,
+        transactions,
+        faults,
+        gaps,
+        list(course.repairs),
+        (course.begin, course.end),
+        leaders=course.leaders,
+        left_out=course.left_out,
+        long_pauses=[] if max_pause_s is None else _long_pauses({"write": writes, "read": reads}, course, max_pause_s),
+    )
+
+
+def _long_pauses(waits: dict[str, list[Silence]], course: Course, limit_s: float) -> list[LongPause]:
+    """Return the longest wait of each kind if it exceeds the limit, also between faults. The clients' start does not count."""
+    pauses = []
+    for kind, of_kind in waits.items():
+        during_load = (Silence(max(wait.begin, course.begin), wait.end) for wait in of_kind if wait.begin <= course.end)
+        worst = max(during_load, key=lambda wait: wait.seconds, default=None)
+        if worst is not None and round(worst.seconds, 2) > limit_s:
+            pauses.append(LongPause(kind, at_s=round(worst.begin, 1), pause_s=round(worst.seconds, 2), limit_s=limit_s))
+    return pauses
 
 
 def _with_copies(records: Tally, operations: Sequence[Operation], load: LoadPlan) -> Tally:
@@ -131,7 +183,7 @@ def _with_copies(records: Tally, operations: Sequence[Operation], load: LoadPlan
     return replace(records, verdict=replace(records.verdict, anomalies=(*records.verdict.anomalies, *anomalies)))
 
 
-def _faults(operations: Sequence[Operation], course: Course, topic: str) -> list[FaultResult]:
+def _faults(course: Course, *, writes: Sequence[Silence], reads: Sequence[Silence]) -> list[FaultResult]:
     faults = [fault for fault in course.injected if fault.is_seen_in(course.outages)]
     faults += [
         Injected("outage", (outage.node,), outage.begin, outage.end or course.end)
@@ -141,8 +193,6 @@ def _faults(operations: Sequence[Operation], course: Course, topic: str) -> list
         and (outage.end or course.end) > course.begin
         and not any(fault.explains(outage) for fault in faults)
     ]
-    writes = write_waits(operations, topic, course.end)
-    reads = read_waits(operations, topic)
     return [
         FaultResult(
             fault.kind,
@@ -151,6 +201,8 @@ def _faults(operations: Sequence[Operation], course: Course, topic: str) -> list
             lasted_s=round(fault.end - fault.begin, 1),
             write_pause_s=longest(writes, fault.begin, fault.end),
             read_pause_s=longest(reads, fault.begin, fault.end),
+            fault_s=None if fault.recovery_begin is None else round(fault.recovery_begin - fault.begin, 1),
+            recovery_s=None if fault.recovery_begin is None else round(fault.end - fault.recovery_begin, 1),
         )
         for fault in sorted(faults, key=lambda fault: fault.begin)
     ]

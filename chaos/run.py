@@ -48,6 +48,9 @@ class Run:
                 self._say(str(error))
             if self._load.is_lost:
                 break
+        seen = {fault.kind for fault in self._course.injected if fault.is_seen_in(self._course.outages)}
+        has_ended_early = self._course.end < self._course.begin + self._plan.duration_s - POLL_S
+        self._course.left_out = self._plan.left_out(seen, has_ended_early=has_ended_early)
         return self._course
 
     def _warm_up(self) -> None:
@@ -107,7 +110,11 @@ class Run:
             for guard in guards:
                 if failure := guard.wait_injected():
                     raise ChaosError(failure)
+            self._poll()
+            injected.recovery_begin = self._status.now
             self._wait(fault.seconds, self._is_stopped)
+            if any(action.undo for action in actions.values()):  # otherwise, the nodes have been restarting in the meantime
+                injected.recovery_begin = self._status.now
         finally:
             for guard in guards:
                 guard.release()
@@ -120,11 +127,13 @@ class Run:
             self._poll()
             injected.end = self._status.now
         if self._course.repairs:
+            injected.recovery_begin = None
             raise ChaosError(f"'{fault}' could not be undone, so the run ended early")
         try:
             self._wait_whole(is_stoppable=False)
         except ChaosError as error:
             self._course.repairs.append(f"{error}. Start the nodes that are down, and check with {self._plan.health_command}")
+            injected.recovery_begin = None
             raise ChaosError(f"no recovery from '{fault}' was seen, so the run ended early") from error
         finally:
             injected.end = self._status.now
@@ -171,6 +180,7 @@ class Run:
         self._history.write(status.history)
         self._history.flush()
         self._course.outages = status.outages
+        self._course.leaders = status.leaders
         down = {outage.node for outage in status.outages if outage.end is None}
         for node in sorted(down ^ self._down):
             self._say(f"  node {node} is {'not responding or not in sync' if node in down else 'in sync'}")

@@ -8,8 +8,11 @@ from quorumlog.admin.wording import about_partitions
 from .messages import PREFIX, Survey
 
 
-def survey(admin: Admin, *, with_warnings: bool) -> Survey:
-    """Read the state of the nodes, and of all topics that the user may describe. Raises AdminError."""
+def survey(admin: Admin, *, with_details: bool) -> Survey:
+    """Read the state of the nodes, and of all topics that the user may describe. Raises AdminError.
+
+    The details are the warnings and the versions, which only the plan needs.
+    """
     metadata = admin.metadata()
     partitions = {
         f"{topic.name}-{partition.number}": partition for topic in metadata.topics.values() for partition in topic.partitions
@@ -25,10 +28,11 @@ def survey(admin: Admin, *, with_warnings: bool) -> Survey:
     members = permitted_members or []
     problems += [f"voter {member.id} has a new disk, and does not count" for member in members if member.role == "uncounted"]
     warnings = []
-    if with_warnings and not problems:
+    if with_details and not problems:
         warnings = _effects_on_others(admin, sorted(metadata.brokers))
         if others := [name for name in metadata.topics if name.startswith(PREFIX)]:
             warnings.append(f"another run is in progress, or has left its topics, such as {others[0]}")
+    facts = admin.nodes.facts_of_each(metadata.brokers) if with_details else {}
     return Survey(
         metadata.cluster_id,
         {node: broker.address for node, broker in metadata.brokers.items()},
@@ -37,6 +41,7 @@ def survey(admin: Admin, *, with_warnings: bool) -> Survey:
         problems,
         warnings,
         may_see_voters=permitted_members is not None,
+        versions={node: of_node.version for node, of_node in facts.items() if of_node.version},
     )
 
 

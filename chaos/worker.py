@@ -45,9 +45,9 @@ class Worker:
         match request:
             case "connect":
                 self._admin = Admin(_servers(argument), client_id=CLIENT_ID)
-                return survey(self._admin, with_warnings=True)
+                return survey(self._admin, with_details=True)
             case "survey":
-                return survey(self._admin, with_warnings=False)
+                return survey(self._admin, with_details=False)
             case "check":
                 self._check(msgspec.convert(argument, LoadPlan))
             case "start":
@@ -104,6 +104,7 @@ class Worker:
             (lines + newline).decode(),
             waiting_for,
             complaints if len(chunk) < HISTORY_CHUNK_BYTES else None,
+            self._watch.leaders(),
         )
 
     def _finish(self, timeout_s: float) -> None:

@@ -6,22 +6,24 @@ import os
 import secrets
 import shlex
 import time
-from dataclasses import asdict, dataclass, fields, replace
+from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 from typing import Any
 
 import click
 from click.core import ParameterSource
 
+import quorumlog
 from quorumlog.admin import AdminError, Servers
 from quorumlog.admin.contact import LOCAL_ADDRESS
 from quorumlog.admin.wording import counted
+from quorumlog.chaos.container import OWN_CONTAINER
 from quorumlog.chaos.errors import ChaosError
 from quorumlog.chaos.messages import PREFIX, LoadPlan, Survey
 from quorumlog.chaos.plan import FIXED_SETTINGS, PARTITIONS_PER_NODE, REPLICAS, Plan, topic_defaults
 from quorumlog.chaos.remote import RemoteLoad
-from quorumlog.chaos.report import plan_rows, report_page
-from quorumlog.chaos.result import HELD, INCONCLUSIVE, VIOLATED, FaultResult, Result, judge
+from quorumlog.chaos.report import left_out_text, plan_rows, report_page
+from quorumlog.chaos.result import HELD, INCONCLUSIVE, TOO_SLOW, VIOLATED, Result, judge
 from quorumlog.chaos.run import Run
 from quorumlog.chaos.targets.commands import commands_target
 from quorumlog.chaos.targets.compose import compose_target
@@ -38,7 +40,8 @@ from quorumlog.cli.stopping import StopSignals
 from quorumlog.local.development import development_directory
 from quorumlog.local.layout import LocalClusterError
 
-STATUSES = {HELD: 0, VIOLATED: 1, INCONCLUSIVE: 3}
+STATUSES = {HELD: 0, VIOLATED: 1, TOO_SLOW: 1, INCONCLUSIVE: 3}
+FAULT_COLUMNS = ("fault", "nodes", "at_s", "lasted_s", "fault_s", "recovery_s", "write_pause_s", "read_pause_s")
 NEEDS_REPAIR_STATUS = 4
 RECORDS_MAX = 3_000_000  # the checker needs the whole history in memory
 TRANSACTIONAL_RECORDS_PER_S = 50
@@ -47,7 +50,7 @@ START_S = 60.0  # for the nodes of a target that was only just started
 
 
 class NoRun(click.ClickException):
-    """The error for a run that could not be performed. Status 1 is reserved for violated guarantees."""
+    """The error for a run that could not be performed. Status 1 is reserved for a run that the cluster has failed."""
 
     exit_code = STATUSES[INCONCLUSIVE]
 
@@ -70,6 +73,7 @@ class Options:
     nodes_down: int
     allow_majority_loss: bool
     recovery_timeout: float
+    max_pause: float | None
     rate: int
     acks: str
     settings: tuple[tuple[str, str], ...]
@@ -120,6 +124,7 @@ def parse_faults(text: str) -> list[str]:
     show_default=True,
     help="Time limit of each command, of each recovery, and of the last read.",
 )
+@click.option("--max-pause", type=Seconds(min=0.01), help="Fail the run if a write or a read has to wait longer.")
 @click.option("--rate", type=click.IntRange(10, 20_000), default=200, show_default=True, help="Records per second.")
 @click.option("--acks", type=click.Choice(["all", "1"]), default="all", show_default=True, help="With 1, records can be lost.")
 @set_option("A setting of the load's topics. Repeatable.")
@@ -136,7 +141,8 @@ def chaos(context: click.Context, /, **given: Any) -> None:
     faults or upgrade. It writes only to its own topics.
 
     \b
-    Exit status: 0 the guarantees held, 1 they were violated, 3 the run proved nothing, 4 you must repair something.
+    Exit status: 0 the guarantees held, 1 they were violated or a pause exceeded --max-pause,
+    3 the run proved nothing, 4 you must repair something.
 
     \b
     quorumlog chaos --compose --duration 10m
@@ -180,6 +186,8 @@ def _check_usage(options: Options) -> None:
             raise click.UsageError(f"--set {key} could remove records, which would count as lost: leave it out")
     if options.report and options.report.suffix.lower() != ".html":
         raise click.UsageError("the name of --report must end in .html")
+    if options.report and OWN_CONTAINER in os.environ and not options.report.resolve().is_relative_to(Path.cwd()):
+        raise click.UsageError("this --report would be removed with the container: give a relative path in the project")
 
 
 def _find_target(context: click.Context, options: Options) -> tuple[Target | None, Servers | None]:
@@ -245,6 +253,7 @@ def _plan(options: Options, target: Target | None, cluster: Survey) -> Plan:
         fault_s=options.fault_duration,
         recovery_s=options.recovery_timeout,
         nodes_down=options.nodes_down,
+        max_pause_s=options.max_pause,
     )
 
 
@@ -277,7 +286,14 @@ def _is_confirmed(plan: Plan, options: Options) -> bool:
 
 def _identity(plan: Plan) -> dict[str, Any]:
     target = plan.target.name if plan.target else None
-    return {"cluster_id": plan.cluster.cluster_id, "target": target, "seed": plan.load.seed, "topics": plan.load.topics}
+    return {
+        "cluster_id": plan.cluster.cluster_id,
+        "target": target,
+        "seed": plan.load.seed,
+        "topics": plan.load.topics,
+        "version": quorumlog.__version__,
+        "node_versions": {str(node): version for node, version in plan.cluster.versions.items()},
+    }
 
 
 def _perform(plan: Plan, load: RemoteLoad, options: Options) -> Result:
@@ -295,7 +311,7 @@ def _perform(plan: Plan, load: RemoteLoad, options: Options) -> Result:
             history.unlink()
             raise
         operations = read_history(history)
-        result = judge(operations, course, plan.load)
+        result = judge(operations, course, plan.load, max_pause_s=plan.max_pause_s)
         is_kept = options.keep or result.outcome == VIOLATED
         try:
             load.clean(keeps_topics=is_kept)
@@ -316,13 +332,16 @@ def _print(plan: Plan, result: Result, output: str, *, report: Path, history: Pa
         return
     if result.faults:
         say("")
-        print_rows(list(map(asdict, result.faults)), output, [field.name for field in fields(FaultResult)])
+        print_rows(list(map(asdict, result.faults)), output, FAULT_COLUMNS)
     counts = [f"{name}: {count:,}" for name, count in result.counts.items() if count or name not in ("altered", "unverified")]
     say("", f"records {', '.join(counts)}; {counted(result.transactions, 'transaction')}")
     if result.anomalies:
         say("anomalies: " + ", ".join(f"{count:,} {kind}" for kind, count in result.anomalies.items()))
+    if result.left_out:
+        say(f"faults left out: {left_out_text(result.left_out)}")
     if history:
         say(f"kept: the history {history}, and the topics {plan.load.name}-*")
     say(f"report: {report}" + (f"; --seed {plan.load.seed} repeats the faults" if plan.kinds else ""))
-    say(result.headline + (":" if result.gaps else "."), *(f"  {gap}" for gap in result.gaps))
+    reasons = [*map(str, result.long_pauses), *result.gaps]
+    say(result.headline + (":" if reasons else "."), *(f"  {reason}" for reason in reasons))
     say(*(f"To repair: {repair}" for repair in result.repairs))

@@ -9,6 +9,7 @@ from typing import Any
 
 from quorumlog.admin.settings.choice import PropertySource, choose
 from quorumlog.admin.settings.servers import Servers, servers_of
+from quorumlog.chaos.container import OWN_CONTAINER, SOCKET
 from quorumlog.chaos.errors import ChaosError
 from quorumlog.chaos.programs import run_program
 
@@ -44,9 +45,32 @@ class Container:
         ports = {binding["HostPort"] for of_port in bindings.values() for binding in of_port or ()}
         return [address for address in self.addresses if address.rpartition(":")[2] in ports]
 
+    @property
+    def networks(self) -> dict[str, Any]:
+        return dict(self.fields["NetworkSettings"]["Networks"])
+
+    def addresses_for(self, client: "Container | None") -> list[str]:
+        """Return the advertised addresses that another container can reach, or the host if `client` is None."""
+        if client is None:
+            return self.published_addresses
+        hosts = set()
+        for network in self.networks.keys() & client.networks.keys():
+            endpoint = self.networks[network]
+            hosts |= {self.name, self.fields["Config"]["Hostname"], endpoint["IPAddress"], *(endpoint["Aliases"] or ())}
+        return [address for address in self.addresses if address.rpartition(":")[0] in hosts]
+
 
 def compose_target(project: str, *, needs_servers: bool) -> Target:
-    """Return the target for a project, or for that of the current directory if the name is empty. Raises ChaosError."""
+    """Return the target for a project, or for that of the current directory if the name is empty. Raises ChaosError.
+
+    In the service `chaos`, the target is always the project of that service.
+    """
+    client = _own_container()
+    if client is not None:
+        # All projects have the same internal addresses, so no later check would notice that the load runs on another one.
+        if project not in ("", client.label(PROJECT)):
+            raise ChaosError(f"this container can only test its own project, {client.label(PROJECT)}: give Compose -p {project}")
+        project = client.label(PROJECT)
     containers = _containers_of(project or os.environ.get("COMPOSE_PROJECT_NAME", ""))
     nodes = {int(container.setting("NODE_ID")): container for container in containers}
     if len(nodes) < len(containers):
@@ -60,17 +84,36 @@ def compose_target(project: str, *, needs_servers: bool) -> Target:
         {node: _actions(container) for node, container in nodes.items()},
         containers[0].setting("CLUSTER_ID") or None,
         {node: container.addresses for node, container in nodes.items() if container.addresses},
-        _servers(containers) if needs_servers else None,
+        _servers(containers, client) if needs_servers else None,
     )
+
+
+def _own_container() -> Container | None:
+    """Return the container of the service `chaos` if this process runs in it."""
+    container_id = os.environ.get(OWN_CONTAINER)
+    if not container_id:
+        return None
+    if not Path(SOCKET).is_socket():
+        raise ChaosError(
+            f"this container has no access to Docker. Run: docker compose run --rm -v /var/run/docker.sock:{SOCKET} chaos"
+        )
+    containers = _inspect([container_id])
+    if not containers or not containers[0].label(PROJECT):
+        raise ChaosError(f"the Docker at {SOCKET} has no container {container_id} of Compose: mount the socket that Compose uses")
+    return containers[0]
+
+
+def _inspect(ids: list[str]) -> list[Container]:
+    # The status is 1 if some container was removed in between.
+    described = json.loads(run_program(["docker", "inspect", *ids], statuses=(0, 1)) or "[]") if ids else []
+    return list(map(Container, described))
 
 
 def _containers_of(project: str) -> list[Container]:
     ids = run_program(["docker", "ps", "--all", "--quiet", "--filter", f"label={PROJECT}"]).split()
-    # The status is 1 if some container was removed in between.
-    described = json.loads(run_program(["docker", "inspect", *ids], statuses=(0, 1)) or "[]") if ids else []
     nodes = [
         container
-        for container in map(Container, described)
+        for container in _inspect(ids)
         if container.setting("NODE_ID").isdecimal() and container.label("com.docker.compose.oneoff") != "True"
     ]
     if project:
@@ -83,7 +126,8 @@ def _containers_of(project: str) -> list[Container]:
         f"the compose project {project!r} has no nodes" if project else "this directory has no single compose project with nodes"
     )
     known = ", ".join(sorted({node.label(PROJECT) for node in nodes}))
-    raise ChaosError(f"{problem}: " + (f"give --compose one of {known}" if known else "start them with `docker-compose up -d`"))
+    alternative = f", or give --compose one of {known}" if known and OWN_CONTAINER not in os.environ else ""
+    raise ChaosError(f"{problem}: start the nodes with `docker compose up -d`{alternative}")
 
 
 def _actions(container: Container) -> dict[str, Action]:
@@ -93,7 +137,7 @@ def _actions(container: Container) -> dict[str, Action]:
         "stop": Action(("docker", "stop", name), ("docker", "start", name)),
         "pause": Action(("docker", "pause", name), ("docker", "unpause", name)),
     }
-    networks = container.fields["NetworkSettings"]["Networks"]
+    networks = container.networks
     if len(networks) == 1 and "host" not in networks:
         [(network, endpoint)] = networks.items()
         options = [f"--alias={alias}" for alias in endpoint["Aliases"] or ()]
@@ -107,11 +151,12 @@ def _actions(container: Container) -> dict[str, Action]:
     return actions
 
 
-def _servers(containers: list[Container]) -> Servers:
-    """Return the published addresses, with the login that the commands in the containers use."""
-    if hidden := [container.name for container in containers if not container.published_addresses]:
-        raise ChaosError(f"{hidden[0]} advertises no published port: check its network, or give --bootstrap-server")
-    addresses = ",".join(container.published_addresses[0] for container in containers)
+def _servers(containers: list[Container], client: Container | None) -> Servers:
+    """Return the addresses for the host or a container, with the login that the commands in the containers use."""
+    if hidden := [container.name for container in containers if not container.addresses_for(client)]:
+        missing = "address in the network of this container" if client else "published port"
+        raise ChaosError(f"{hidden[0]} advertises no {missing}: check its network, or give --bootstrap-server")
+    addresses = ",".join(container.addresses_for(client)[0] for container in containers)
     path = containers[0].setting("COMMAND_CONFIG")
     if not path:
         return choose(addresses, are_given=True, source=None)
