@@ -286,6 +286,21 @@ class Authorizer:
         rules = self._current_rules().for_principal(resource_type, principal) if self.policy.is_enforced else ()
         return allows_any(rules, self.policy, principal, client.host, operation)
 
+    def allows_prefix(self, client: Client, operation: Operation, resource_type: ResourceType, prefix: str) -> bool:
+        """Return whether the client may perform the operation on every topic or group whose name begins with `prefix`."""
+        image = self.image()
+        own_rules = self._current_rules().for_principal(resource_type, str(client.principal))
+        rules = image.access.acls if self.policy.allow_without_acl else own_rules
+        # The decision can change only at a name that an ACL or a tenant has. The NUL stands for any other continuation.
+        names = {prefix, *(acl.resource_name for acl in rules if acl.resource_type is resource_type)}
+        names.update(tenant.prefix for tenant in tenants_of(image).by_name.values())
+        return all(
+            self.allows(client, operation, resource_type, name + continuation)
+            for name in sorted(names)
+            if name.startswith(prefix)
+            for continuation in ("", "\0")
+        )
+
     def _decide(self, acls: Iterable[Acl], question: Question) -> AuthorizationResult:
         relation = relation_of(tenants_of(self.image()), question[0], *question[3:]) if self._tenants else TenantRelation.NONE
         return decide_among_tenants(acls, self.policy, question, relation)

@@ -33,7 +33,7 @@ def check_dead_letter_topics(before: Image, after: Image, groups: Iterable[str],
     for group_id in sorted(groups):
         topic = dead_letter_topic(after, group_id)
         if topic and topic != dead_letter_topic(before, group_id):
-            problem = _why_misnamed(after, topic, broker_defaults) or why_unusable(after, topic, broker_defaults)
+            problem = why_misnamed(after, topic, broker_defaults) or why_unusable(after, topic, broker_defaults)
         elif topic and not why_unusable(before, topic, broker_defaults):
             problem = why_unusable(after, topic, broker_defaults)
         else:
@@ -43,7 +43,7 @@ def check_dead_letter_topics(before: Image, after: Image, groups: Iterable[str],
             raise ClusterError(ErrorCode.invalid_config, message)
 
 
-def _why_misnamed(image: Image, topic: str, broker_defaults: Mapping[str, str]) -> str | None:
+def why_misnamed(image: Image, topic: str, broker_defaults: Mapping[str, str]) -> str | None:
     """Return why this name is not allowed for a dead-letter topic, or None if it is allowed.
 
     This is checked only when a group gets the topic, so the name stays valid if its tenant is deleted.

@@ -32,6 +32,7 @@ from .setting import (
 RUNNING, PAUSED, ENDED = "running", "paused", "ended"
 STATE, SERVERS, PASSWORD, KEY = "state", "bootstrap.servers", "sasl.password", "ssl.key.pem"
 EXISTING = "topics.existing"
+ACLS = "acls"
 RULES, TOPICS_ENDED = LATER_SETTINGS
 STANDBY, IDENTITY, REPORT = STANDBY_SETTINGS
 RULES_TYPES = (ResourceType.TOPIC, ResourceType.GROUP, ResourceType.TRANSACTIONAL_ID)  # of the ACLs that `rules` copies
@@ -136,7 +137,7 @@ MIRROR_SETTINGS = table_of(
             "The groups whose offsets, settings and subscriptions are copied. Empty: none.",
             "a regular expression",
         ),
-        SettingDefinition("acls", SettingType.BOOLEAN, "false", "Whether the ACLs of mirrored topics and of groups are copied."),
+        SettingDefinition(ACLS, SettingType.BOOLEAN, "false", "Whether the ACLs of mirrored topics and of groups are copied."),
         SettingDefinition(
             RULES, SettingType.BOOLEAN, "false", "Whether tenants, quotas and all ACLs but the cluster's are copied."
         ),

@@ -9,8 +9,8 @@ from quorumlog.metadata.records import ResourceKind
 from quorumlog.metadata.requests import AlterConfigs, AlterConfigsReply, ResourceChanges
 from quorumlog.metadata.topics import check_name
 from quorumlog.security.client import Client
+from quorumlog.security.delegated import check_delegated
 from quorumlog.wire import requests, responses
-from quorumlog.wire.acls import Operation, ResourceType
 from quorumlog.wire.errors import ClusterError, ErrorCode
 
 from ...kafka.services import ControllerServices
@@ -77,7 +77,8 @@ async def alter(
             if kind is ResourceKind.TENANT:
                 check_may_manage_tenants(services, client)
             if kind is ResourceKind.MIRROR:
-                _check_may_copy_rules(services, client, changes)
+                _check_may_copy_tenants(services, client, changes)
+            check_delegated(services.authorizer, client, changes, services.config.broker_defaults)
             accepted.append(changes)
         except ClusterError as error:
             results.append(_response(resource.resource_type, resource.resource_name, error.code, error.message))
@@ -100,16 +101,12 @@ def _check_may_throttle(services: ControllerServices, client: Client, topic: Res
             raise ClusterError(ErrorCode.policy_violation, f"topic {topic.name}: only an operator can set {change.key}")
 
 
-def _check_may_copy_rules(services: ControllerServices, client: Client, mirror: ResourceChanges) -> None:
-    """Raise ClusterError if the client may not configure a mirror that copies ACLs and tenants from its source.
-
-    A client that chooses the source of such a mirror in effect creates ACLs and tenants, so it needs those permissions.
-    """
+def _check_may_copy_tenants(services: ControllerServices, client: Client, mirror: ResourceChanges) -> None:
+    """Raise POLICY_VIOLATION if the client sets up a mirror of tenants, and would lose its permissions to the first one."""
     keys_set = {change.key for change in mirror.changes if change.value}
     chooses_source = any(change.key in (SERVERS, IDENTITY) and change.value is not None for change in mirror.changes)
     copies_rules = any(key in services.image.mirror_configs.get(mirror.name, ()) for key in (RULES, STANDBY))
     if keys_set & {RULES, STANDBY} or (chooses_source and copies_rules):
-        services.authorizer.require(client, Operation.ALTER, ResourceType.CLUSTER)
         check_may_manage_tenants(services, client)
 
 

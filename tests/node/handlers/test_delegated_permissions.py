@@ -1,4 +1,4 @@
-"""Push subscriptions and mirrors act later with the permissions of a server, so their creator must have these itself."""
+"""Subscriptions, mirrors and other settings act later with the permissions of a server, so their author must have these."""
 
 import base64
 from dataclasses import replace
@@ -6,21 +6,25 @@ from dataclasses import replace
 import pytest
 
 from quorumlog.metadata.configs.subscription import AUTHORIZATION, AUTHORIZATION_REQUIRED, SECRET
+from quorumlog.security.authorizer import REFUSALS
 from quorumlog.security.client import Client
 from quorumlog.security.principal import Principal
-from quorumlog.wire.acls import Operation, ResourceType
+from quorumlog.wire.acls import Operation, PatternType, Permission, ResourceType
 from quorumlog.wire.codes import ApiKey, ErrorCode
 from tests.fakes.virtual_time import run
 from tests.node.handlers.test_all_apis import create
 from tests.node.handlers.test_permissions import ALICE, acl_for, guarded_stage
 
-MIRROR, SUBSCRIPTION = 100, 102
+TOPIC, BROKER, GROUP, MIRROR, TENANT, SUBSCRIPTION = 2, 4, 32, 100, 101, 102
 ROOT, BOB = Client("10.0.0.1"), Client("10.0.0.3", principal=Principal("bob"))
 SIGNING_SECRET = "whsec_" + base64.b64encode(bytes(24)).decode()
 URL = "https://receiver.invalid/hook"
 CONFIGURE, READ_GROUP = (acl_for(operation, ResourceType.GROUP, "s") for operation in (Operation.ALTER_CONFIGS, Operation.READ))
 READ_TOPIC = acl_for(Operation.READ, ResourceType.TOPIC, "t")
 ALTER_CLUSTER = acl_for(Operation.ALTER, ResourceType.CLUSTER)
+CONFIGURE_CLUSTER = acl_for(Operation.ALTER_CONFIGS, ResourceType.CLUSTER)
+SOURCE = {"bootstrap.servers": "127.0.0.1:1", "state": "paused"}
+DLQ, COPIES = "errors.deadletterqueue.topic.name", "errors.deadletterqueue.copy.record.enable"
 OF_OWNER = [CONFIGURE, READ_GROUP, READ_TOPIC]
 
 
@@ -36,14 +40,28 @@ class SecuredNode:
         names = dict.fromkeys(("resource_name_filter", "principal_filter", "host_filter"))
         await self.stage.ask(ApiKey.DELETE_ACLS, 3, {"filters": [anything | names]})
         fields = ("resource_type", "resource_name", "principal", "host", "operation")
-        allowed = {"resource_pattern_type": 3, "permission_type": 3}
-        creations = [{name: getattr(acl, name) for name in fields} | allowed for acl in acls]
+        creations = [
+            {name: getattr(acl, name) for name in fields}
+            | {"resource_pattern_type": acl.pattern_type, "permission_type": acl.permission}
+            for acl in acls
+        ]
         await self.stage.ask(ApiKey.CREATE_ACLS, 3, {"creations": creations})
 
-    async def alter(self, client, settings, kind=SUBSCRIPTION):
-        configs = [{"name": key, "config_operation": int(value is None), "value": value} for key, value in settings.items()]
-        request = {"resources": [{"resource_type": kind, "resource_name": "s", "configs": configs}]}
+    async def alter(self, client, settings, kind=SUBSCRIPTION, name="s", operation=0):
+        configs = [
+            {"name": key, "config_operation": 1 if value is None else operation, "value": value}
+            for key, value in settings.items()
+        ]
+        request = {"resources": [{"resource_type": kind, "resource_name": name, "configs": configs}]}
         return (await self.stage.ask_as(client, ApiKey.INCREMENTAL_ALTER_CONFIGS, 1, request))["responses"][0]["error_code"]
+
+    async def check_needs(self, acls, settings, kind, *, beside=(CONFIGURE_CLUSTER,), **options):
+        """Check that a change is refused without any one of the ACLs, and then make it with all of them."""
+        for missing in acls:
+            await self.permit(*beside, *(acl for acl in acls if acl != missing))
+            assert await self.alter(ALICE, settings, kind, **options) == REFUSALS[missing.resource_type], missing
+        await self.permit(*beside, *acls)
+        assert await self.alter(ALICE, settings, kind, **options) == ErrorCode.none
 
     async def subscribe(self, client, **more):
         topic_id = str(self.stage.node.cluster.image.topics["t"].topic_id)
@@ -164,17 +182,95 @@ def test_the_secrets_of_a_subscription_are_shown_only_by_name_to_a_client_that_c
     on_node(scenario)
 
 
-def test_only_an_administrator_chooses_the_source_of_a_mirror_that_copies_acls():
+def on(name, operations, kind=ResourceType.TOPIC, **fields):
+    return [replace(acl_for(Operation[operation], kind, name), **fields) for operation in operations.split()]
+
+
+@pytest.mark.parametrize("switch", ["acls", "rules", "standby"])
+def test_only_an_administrator_chooses_the_source_of_a_mirror_that_copies_acls(switch):
     async def scenario(node):
-        configure = acl_for(Operation.ALTER_CONFIGS, ResourceType.CLUSTER)
-        source, rules = {"bootstrap.servers": "127.0.0.1:1", "state": "paused", "topics": "a"}, {"rules": "true"}
-        await node.permit(configure)
-        assert await node.alter(ALICE, source, MIRROR) == ErrorCode.none
-        assert await node.alter(ALICE, rules, MIRROR) == ErrorCode.cluster_authorization_failed
-        await node.permit(configure, ALTER_CLUSTER)
-        assert await node.alter(ALICE, rules, MIRROR) == ErrorCode.none
-        await node.permit(configure)
-        assert await node.alter(ALICE, source, MIRROR) == ErrorCode.cluster_authorization_failed
-        assert await node.alter(ALICE, {"topics": "b"}, MIRROR) == ErrorCode.none
+        beside = [CONFIGURE_CLUSTER, *on("*", "ALL")]
+        await node.check_needs([], SOURCE | {"topics": "a", switch: "false"}, MIRROR, beside=beside)
+        for change in ({switch: " TRUE"}, SOURCE, {"ssl.endpoint.identification.algorithm": "none"}):
+            await node.check_needs([ALTER_CLUSTER], change, MIRROR, beside=beside)
+        await node.check_needs([ALTER_CLUSTER] if switch == "acls" else [], {"topics": "b"}, MIRROR, beside=beside)
+        for change in ({"throttle.bytes.per.second": "5"}, {"state": "ended"}):
+            await node.check_needs([], change, MIRROR)
+        await node.check_needs([], dict.fromkeys(node.stage.node.cluster.image.mirror_configs["s"]), MIRROR)
+
+    on_node(scenario)
+
+
+def test_a_mirror_needs_the_permissions_for_what_a_change_adds():
+    async def scenario(node):
+        await node.check_needs(on("a", "CREATE WRITE"), SOURCE | {"topics": "a"}, MIRROR)
+        await node.check_needs(on("a", "CREATE WRITE"), {"bootstrap.servers": "127.0.0.1:2"}, MIRROR, operation=2)
+        await node.check_needs(on("b", "CREATE WRITE"), {"topics": "b"}, MIRROR, operation=2)
+        await node.check_needs([], {"topics": "b"}, MIRROR, operation=3)
+        await node.check_needs(on("_schemas", "CREATE WRITE"), {"schemas": "true"}, MIRROR)
+        await node.check_needs(on("t", "WRITE DELETE ALTER ALTER_CONFIGS"), {"topics.existing": "t", "schemas": None}, MIRROR)
+        await node.check_needs([*OF_OWNER, *on("a", "READ")], {"groups.pattern": "s"}, MIRROR)
+
+    on_node(scenario)
+
+
+def test_a_pattern_needs_the_permissions_for_every_name_that_it_can_match():
+    async def scenario(node):
+        async def accepts(pattern):
+            code = await node.alter(ALICE, SOURCE | {"topics.pattern": pattern}, MIRROR)
+            assert code in (ErrorCode.none, ErrorCode.topic_authorization_failed)
+            return code == ErrorCode.none
+
+        await node.permit(CONFIGURE_CLUSTER, *on("shop.", "ALL", pattern_type=PatternType.PREFIXED), *on("a", "ALL"))
+        for pattern in (r"shop\..*", r"^a$|shop\.\d+", "a"):
+            assert await accepts(pattern), pattern
+        for pattern in ("shop.*", r"shop\.?x", r"shop\.{0}x", r"shop\.x|hr", r"shop\.(?i)|a", "a+", ".*"):
+            assert not await accepts(pattern), pattern
+        await node.permit(CONFIGURE_CLUSTER, *on("*", "ALL"), *on("pay", "WRITE", permission=Permission.DENY))
+        assert (await accepts("p.*"), await accepts("q.*")) == (False, True)
+        await node.permit(CONFIGURE_CLUSTER, *on("*", "ALL", principal="User:*"))
+        assert await accepts(".*")
+        assert await node.alter(ROOT, {"prefix": "hr."}, TENANT) == ErrorCode.none
+        assert not await accepts(".*")
+
+    on_node(scenario)
+
+
+def test_only_an_administrator_decides_who_belongs_to_a_tenant():
+    async def scenario(node):
+        for change in ({"prefix": "hr."}, {"user.bob": "true"}, {"user.bob": None}):
+            await node.check_needs([ALTER_CLUSTER], change, TENANT)
+        await node.check_needs([], {"prefix": "hr.", "partitions.max": "5"}, TENANT)
+        await node.check_needs([ALTER_CLUSTER], {"prefix": None, "partitions.max": None}, TENANT)
+
+    on_node(scenario)
+
+
+def test_only_an_administrator_has_the_controller_move_replicas_and_leaders():
+    async def scenario(node):
+        for key in ("data.enable", "leaders.enable", "run"):
+            await node.check_needs([ALTER_CLUSTER], {f"quorumlog.balance.{key}": "true"}, BROKER, name="")
+            await node.check_needs([], {f"quorumlog.balance.{key}": "false"}, BROKER, name="")
+        for key in ("quorumlog.drained.nodes", "quorumlog.decommissioned.nodes"):
+            assert await node.alter(ALICE, {key: "1"}, BROKER, "", operation=2) == ErrorCode.cluster_authorization_failed
+
+    on_node(scenario)
+
+
+def test_a_dead_letter_topic_gives_no_access_to_the_records_of_others():
+    async def scenario(node):
+        await create(node.stage, "dlq.a")
+        await node.alter(ROOT, {"errors.deadletterqueue.group.enable": "true"}, TOPIC, "dlq.a")
+        beside = on("*", "ALTER_CONFIGS", ResourceType.GROUP)
+        await node.permit(*beside)
+        assert await node.alter(ALICE, {DLQ: "misnamed"}, GROUP) == ErrorCode.invalid_config
+        assert await node.alter(ALICE, {DLQ: "dlq.missing"}, GROUP) == ErrorCode.topic_authorization_failed
+        await node.check_needs(on("dlq.a", "CREATE"), {DLQ: "dlq.a"}, GROUP, beside=beside)
+        await node.check_needs([], {DLQ: "dlq.a"}, GROUP, beside=beside)
+        beside += on("dlq.a", "CREATE READ")
+        of_queue = [*on("dlq.a", "WRITE"), READ_TOPIC, *on("t", "READ", ResourceType.GROUP)]
+        await node.check_needs(of_queue, {DLQ: "dlq.a"}, GROUP, beside=beside, name="t")
+        await node.subscribe(ROOT)
+        await node.check_needs([READ_TOPIC, READ_GROUP], {COPIES: "true"}, GROUP, beside=beside)
 
     on_node(scenario)
