@@ -39,7 +39,7 @@ from quorumlog.clients.once.base import (
     confirm_claims,
     with_fixed,
 )
-from quorumlog.clients.once.django_orm import refusing_async_writes
+from quorumlog.clients.once.django_orm import WriteGuard
 from quorumlog.clients.once.errors import Fenced, GapError, suppress_transient_errors
 from quorumlog.clients.once.event_ids import event_id_of, forget, is_first
 from quorumlog.clients.once.ownership import Claim, Partition
@@ -81,6 +81,7 @@ class AsyncConsumer(BaseConsumer, ConsumerRebalanceListener):  # type: ignore[mi
         remember: timedelta = REMEMBER,
         records_max: int = RECORDS_MAX,
         retry_s: float = RETRY_S,
+        refuse_other_writes: bool | None = None,
     ) -> None:
         """Configure the consumer, without connecting yet.
 
@@ -89,6 +90,7 @@ class AsyncConsumer(BaseConsumer, ConsumerRebalanceListener):  # type: ignore[mi
         The other arguments are those of `Consumer`.
         """
         super().__init__(group, start, by_event_id, remember, records_max, retry_s)
+        self._write_guard = WriteGuard(refuses=refuse_other_writes)
         self._topics = topics
         self._begin = database.begin
         self._settings = settings_of(settings, group)
@@ -181,7 +183,7 @@ class AsyncConsumer(BaseConsumer, ConsumerRebalanceListener):  # type: ignore[mi
                 if self._has_histories:
                     await target.run_sync(history_table.store, self._group, claim.with_position(position), next_offset)
                 if new_records := [record for record in records if await self._is_new(target, record)]:
-                    async with refusing_async_writes():
+                    async with self._write_guard.watching_async():
                         await handle(target, new_records)
                     await target.run_sync(tables.check_advanced, self._group, claim.partition, next_offset)
         except Exception as error:

@@ -38,7 +38,7 @@ from quorumlog.clients.once.base import (
     confirm_claims,
     with_fixed,
 )
-from quorumlog.clients.once.django_orm import refusing_other_writes
+from quorumlog.clients.once.django_orm import WriteGuard
 from quorumlog.clients.once.errors import GapError, suppress_transient_errors
 from quorumlog.clients.once.event_ids import event_id_of
 from quorumlog.clients.once.ownership import Claim, Partition
@@ -129,6 +129,7 @@ class Consumer(BaseConsumer):
         remember: timedelta = REMEMBER,
         records_max: int = RECORDS_MAX,
         retry_s: float = RETRY_S,
+        refuse_other_writes: bool | None = None,
     ) -> None:
         """Create the tables of the offsets if they do not exist, and join the group.
 
@@ -140,8 +141,12 @@ class Consumer(BaseConsumer):
         by_event_id   also skip records whose header `event-id` was processed in the last `remember`
         records_max   the most records in one transaction
         retry_s       how long to retry a failing database before its error is raised
+
+        With `refuse_other_writes`, a write with Django outside the consumer's transaction raises OnceError; otherwise it logs a
+        warning. The default is to refuse only if `database` is Django's.
         """
         super().__init__(group, start, by_event_id, remember, records_max, retry_s)
+        self._write_guard = WriteGuard(refuses=refuse_other_writes)
         self._rebalances = 0
         self._has_read = False  # since the last request for the topic ids
         self._store: OffsetStore = store_for(database, remember)
@@ -242,7 +247,7 @@ class Consumer(BaseConsumer):
                     [record for record, is_unseen in zip(records, is_new, strict=True) if is_unseen] if event_ids else records
                 )
                 if new_records:
-                    with refusing_other_writes(target):
+                    with self._write_guard.watching(target):
                         handle(target, new_records)
         except Exception as error:
             self._on_error(partition, error)

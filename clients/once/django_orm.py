@@ -1,8 +1,9 @@
-"""Runs a batch in a transaction of Django, and refuses writes of Django that would bypass the consumer's transaction.
+"""Runs a batch in a transaction of Django, and detects writes of Django that bypass the consumer's transaction.
 
 Django is imported only if the service has imported it.
 """
 
+import logging
 import re
 import sys
 from collections.abc import AsyncIterator, Callable, Iterator, Mapping
@@ -12,9 +13,11 @@ from typing import Any
 
 from quorumlog.clients.once.errors import OnceError
 
+log = logging.getLogger(__name__)
+
 WRITE = re.compile(r"\s*(INSERT|UPDATE|DELETE|REPLACE|MERGE)\b", re.IGNORECASE)
 # With asyncio, other tasks use the same connections as the handler.
-_is_handling = ContextVar("is_handling", default=False)
+_active_guard: ContextVar["WriteGuard | None"] = ContextVar("active_guard", default=None)
 
 
 def is_django(target: object) -> bool:
@@ -39,55 +42,75 @@ def atomic(alias: str) -> Iterator[Any]:
         raise
 
 
-@contextmanager
-def refusing_other_writes(target: object) -> Iterator[None]:
-    """Raise OnceError from each write that Django attempts in the block, unless it uses the connection `target`."""
-    with _handling(), _watch_connections(target):
-        yield
+class WriteGuard:
+    """Refuses a handler's writes with Django outside the consumer's transaction, or warns once for each database.
 
+    If `refuses` is None, they are refused only if that transaction is Django's, where a handler expects the ORM to take part.
+    """
 
-@asynccontextmanager
-async def refusing_async_writes() -> AsyncIterator[None]:
-    """Raise OnceError from each write that the block attempts with Django, whose queries run on another thread."""
-    watches = ExitStack()
-    if _is_configured():
-        from asgiref.sync import sync_to_async
+    def __init__(self, *, refuses: bool | None) -> None:
+        self._refuses = refuses
+        self._warned: set[str] = set()
 
-        watches = await sync_to_async(_watch_connections)(None)
-    with _handling(), watches:
-        yield
+    @contextmanager
+    def watching(self, target: object) -> Iterator[None]:
+        """Check each write that Django attempts in the block, unless it uses the connection `target`."""
+        with self._activated(), self._watch_connections(target):
+            yield
+
+    @asynccontextmanager
+    async def watching_async(self) -> AsyncIterator[None]:
+        """Check each write that the block attempts with Django, whose queries run on another thread."""
+        watches = ExitStack()
+        if _is_configured():
+            from asgiref.sync import sync_to_async
+
+            watches = await sync_to_async(self._watch_connections)(None)
+        with self._activated(), watches:
+            yield
+
+    @contextmanager
+    def _activated(self) -> Iterator[None]:
+        token = _active_guard.set(self)
+        try:
+            yield
+        finally:
+            _active_guard.reset(token)
+
+    def _watch_connections(self, target: object) -> ExitStack:
+        """Check the statements of this thread's connections, except `target`, until the returned stack is closed."""
+        if self._refuses is None:
+            self._refuses = is_django(target)
+        watches = ExitStack()
+        if _is_configured():
+            from django.db import connections
+
+            for connection in connections.all():
+                if connection is not target:
+                    watches.enter_context(connection.execute_wrapper(_check_statement))
+        return watches
+
+    def on_write(self, alias: str) -> None:
+        """Raise OnceError or log a warning, for a write to Django's database `alias` outside the transaction."""
+        problem = (
+            f"the function writes to Django's database {alias!r} outside the consumer's transaction, so a retry would write "
+            f"twice; pass django.db.connections[{alias!r}] to once.Consumer as its database"
+        )
+        if self._refuses:
+            raise OnceError(f"{problem}, or refuse_other_writes=False if a repetition is harmless")
+        if alias not in self._warned:
+            self._warned.add(alias)
+            log.warning("%s, unless a repetition is harmless", problem)
 
 
 def _is_configured() -> bool:
     return "django.db" in sys.modules and sys.modules["django.conf"].settings.configured
 
 
-@contextmanager
-def _handling() -> Iterator[None]:
-    token = _is_handling.set(True)
-    try:
-        yield
-    finally:
-        _is_handling.reset(token)
-
-
-def _watch_connections(allowed: object) -> ExitStack:
-    """Check the statements of this thread's connections, except `allowed`, until the returned stack is closed."""
-    watches = ExitStack()
-    if _is_configured():
-        from django.db import connections
-
-        for connection in connections.all():
-            if connection is not allowed:
-                watches.enter_context(connection.execute_wrapper(_refuse_write))
-    return watches
-
-
-def _refuse_write(execute: Callable[..., object], sql: object, values: object, many: bool, context: Mapping[str, Any]) -> object:
-    if _is_handling.get() and WRITE.match(str(sql)):
-        alias = context["connection"].alias
-        raise OnceError(
-            f"the function writes to Django's database {alias!r} outside the consumer's transaction, so a retry would write "
-            f"twice; pass django.db.connections[{alias!r}] to once.Consumer as its database"
-        )
+def _check_statement(
+    execute: Callable[..., object], sql: object, values: object, many: bool, context: Mapping[str, Any]
+) -> object:
+    guard = _active_guard.get()
+    if guard is not None and WRITE.match(str(sql)):
+        guard.on_write(context["connection"].alias)
     return execute(sql, values, many, context)

@@ -60,9 +60,9 @@ def invoices(model):
     connections.close_all()
 
 
-def consume(cluster, group, database, handle):
+def consume(cluster, group, database, handle, **options):
     with once.Consumer(
-        group, ["orders"], database, {"bootstrap.servers": cluster.bootstrap_servers}, by_event_id=True
+        group, ["orders"], database, {"bootstrap.servers": cluster.bootstrap_servers}, by_event_id=True, **options
     ) as consumer:
         eventually(lambda: consumer.step(handle, 0.1), "the committed batch", 60)
 
@@ -100,16 +100,34 @@ def test_the_consumer_outlasts_a_crash_of_the_database(cluster, invoices):
 
 def test_only_reads_may_bypass_the_transaction(cluster, invoices, tmp_path):
     for group, database in {"own": lambda: sqlite3.connect(tmp_path / "offsets"), "other": connections["other"]}.items():
+        options = {"refuse_other_writes": True} if group == "own" else {}
         with pytest.raises(once.OnceError, match=r"pass django\.db\.connections\['default'\]"):
-            consume(cluster, group, database, lambda *_: invoices.create(order="1"))
-        consume(cluster, group, database, lambda *_: invoices.count())
+            consume(cluster, group, database, lambda *_: invoices.create(order="1"), **options)
+        consume(cluster, group, database, lambda *_: invoices.count(), **options)
     assert invoices.count() == 0
 
 
-def test_the_consumer_for_asyncio_refuses_the_orm(cluster, invoices, tmp_path):
+def test_a_repeatable_write_outside_the_transaction_is_made_with_one_warning(cluster, invoices, tmp_path, caplog):
+    failures = [TimeoutError()]
+
+    def replace_invoice(*_):
+        invoices.all().delete()
+        invoices.create(order="1")
+        if failures:
+            raise failures.pop()
+
+    consume(cluster, "warned", lambda: sqlite3.connect(tmp_path / "offsets"), replace_invoice)
+    assert (invoices.count(), caplog.text.count("outside the consumer's transaction")) == (1, 1)
+    consume(cluster, "allowed", connections["other"], lambda *_: invoices.all().delete(), refuse_other_writes=False)
+    assert invoices.count() == 0
+
+
+def test_the_consumer_for_asyncio_can_refuse_the_orm(cluster, invoices, tmp_path):
     async def main():
         engine = create_async_engine(f"sqlite+aiosqlite:///{tmp_path}/offsets")
-        async with once.AsyncConsumer("async", ["orders"], engine, {"bootstrap_servers": cluster.bootstrap_servers}) as consumer:
+        async with once.AsyncConsumer(
+            "async", ["orders"], engine, {"bootstrap_servers": cluster.bootstrap_servers}, refuse_other_writes=True
+        ) as consumer:
             with pytest.raises(once.OnceError, match="outside the consumer's transaction"):
                 await asyncio.wait_for(consumer.run(lambda *_: invoices.acreate(order="1")), 60)
         await engine.dispose()
