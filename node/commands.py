@@ -1,6 +1,7 @@
 """The commands that run a node, and that print the reference of its settings, metrics and features."""
 
 import gc
+import os
 import sys
 from collections.abc import Sequence
 
@@ -11,6 +12,7 @@ from quorumlog.raft.identity import FIRST_GENERATION
 
 from .config import ConfigError, load_config, parse_settings
 from .config import page as settings_page
+from .config.variables import describe_unknown
 from .process import run_node
 from .storage.opening import refuse
 from .telemetry import page as metrics_page
@@ -31,7 +33,7 @@ def run_command(config_file: str | None, settings: Sequence[str]) -> None:
         # `run_node` checks the risks again, when it knows the generation of the data directory.
         config = load_config(file=config_file, overrides=parse_settings(settings), generation=FIRST_GENERATION)
     except ConfigError as error:
-        refuse(str(error))
+        refuse("\n".join([str(error), *describe_unknown(os.environ)]))  # a missing setting may be misspelled
     gc.freeze()  # what the imports have created stays, so no collection needs to search it
     sys.exit(run_node(config))
 

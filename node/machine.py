@@ -1,8 +1,8 @@
 """What a node uses of the machine that it runs on. The simulator and the test kit pass their own."""
 
 import random
-from collections.abc import Callable
-from dataclasses import dataclass
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field
 from uuid import UUID
 
 from quorumlog.host.dialing import Dial, dial_tcp
@@ -36,6 +36,7 @@ class Host:
     dial: Dial = dial_tcp  # to the sources of mirrors
     cpu_waited_s: Callable[[], float | None] = lambda: None  # by the event loop, so far; None if the machine does not count it
     disk_counters: DiskCounters | None = None  # of the data directory's device
+    unknown_variables: Mapping[str, str] = field(default_factory=dict)  # in the environment, each with advice
 
     def new_uuid(self) -> UUID:
         return UUID(int=self.rng.getrandbits(128), version=4)

@@ -100,7 +100,7 @@ from .replication.schedule import ChangedPartitions
 from .replication.scrubber import Scrubber
 from .replication.slow_nodes import SlowNodes
 from .replication.write_back import WriteBack
-from .reports.core import CoreReports, log_levels_reporter
+from .reports.core import CoreReports, log_levels_reporter, variables_reporter
 from .tasks import Tasks, background_task
 
 if TYPE_CHECKING:
@@ -429,6 +429,7 @@ class Node:
             reporters=[
                 *core.reporters(),
                 log_levels_reporter(self.log_levels),
+                variables_reporter(host.unknown_variables),
                 self._make_cuts(transactions).reporter(),
                 *self.features.reporters(),
             ],

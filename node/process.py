@@ -33,6 +33,7 @@ from quorumlog.raft.thread import QuorumThread
 from .compaction.process_cleaner import ProcessCleaner
 from .config import ConfigError, NodeConfig, parse_address
 from .config.risks import check_risks
+from .config.variables import describe_unknown, unknown_variables
 from .controller.ignored_rules import IgnoredRules
 from .controller.second_node import SecondNodeCheck
 from .http.listener import HttpListener, read_users
@@ -60,6 +61,8 @@ def run_node(config: NodeConfig) -> int:
     """Run a node until SIGTERM or SIGINT, and return the exit status."""
     started = time.monotonic()
     set_up_logging(config)
+    for warning in describe_unknown(os.environ):
+        logger.warning("%s", warning)
     tune_malloc()
     allow_enough_open_files()
     return run_loop(_run(config, started))
@@ -219,6 +222,7 @@ def _make_host(disk: RealDisk, store: RocksStore, peers: GrpcPeers, objects: Obj
         object_store=objects,
         cpu_waited_s=read_waited_s,
         disk_counters=DiskCounters(os.stat(disk.root).st_dev),
+        unknown_variables=unknown_variables(os.environ),
     )
 
 

@@ -266,6 +266,7 @@ class DiskActivityReport:
 STORE = ReportName[ObjectStoreReport]("quorumlog.remote.store")
 FACTS = ReportName[NodeReport]("quorumlog.node.facts")
 LOG_LEVELS = ReportName[LogLevelsReport]("quorumlog.node.log.levels")
+UNKNOWN_VARIABLES = ReportName[dict[str, str]]("quorumlog.node.unknown.variables")  # advice, by the name of the variable
 PLACES = ReportName[dict[str, NodeLocation]]("quorumlog.node.places")  # by node id
 CLOCK = ReportName[dict[str, int]]("quorumlog.node.clock")  # "ahead_ms" of the other nodes' clocks; absent unless they disagree
 # "led": the number of damaged partitions that the node leads; "diverged": of the logs with committed records under stray/

@@ -103,6 +103,7 @@ def health_of(admin: Admin, state: State, nodes_min: int = 0) -> Health:
     warnings += _failing_subscriptions(admin, state)
     warnings += _hung_workers(admin, state)
     warnings += [] if state.complaint else _lost_jobs(admin, sorted(state.up))
+    warnings += [] if state.complaint else _unknown_variables(admin, sorted(state.up))
     contended = {} if state.complaint else _contended_disks(admin, state)
     warnings += [
         f"another program slows the disk {disk.device} of node {node}, so producers wait for syncs; "
@@ -216,6 +217,18 @@ def _wrong_clocks(admin: Admin, nodes: Iterable[int]) -> list[str]:
         f"the clock of node {node} is {abs(clock['ahead_ms']) // 1000} s {'ahead of' if clock['ahead_ms'] > 0 else 'behind'} "
         "those of other nodes, so it deletes nothing by time; synchronize the clocks"
         for node, clock in node_states(admin, nodes, reports.CLOCK.name).items()
+    ]
+
+
+def _unknown_variables(admin: Admin, nodes: Iterable[int]) -> list[str]:
+    """Return a warning for each variable that nodes ignore, because they do not know it."""
+    nodes_by_finding: dict[tuple[str, str], list[str]] = {}
+    for node, variables in node_states(admin, nodes, reports.UNKNOWN_VARIABLES.name).items():
+        for name, advice in variables.items():
+            nodes_by_finding.setdefault((name, advice), []).append(f"node {node}")
+    return [
+        f"the unknown variable {name!r} is ignored by {join_limited(affected)}; {advice}"
+        for (name, advice), affected in sorted(nodes_by_finding.items())
     ]
 
 

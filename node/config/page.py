@@ -29,6 +29,10 @@ HEAD = """# Configuration
 A setting can be in the TOML file by its name, in the environment as `{prefix}` followed by the name in capitals, or an argument
 `--set name=value`. If it is set several times, the last of these applies: default, file, environment, argument.
 In the file, a setting with several values can be a list. A path can begin with `~`.
+
+A node refuses an unknown setting in the file or in an argument. With an unknown `{prefix}` variable it starts, and names the
+variable in its log and in a warning of `cluster health`. The variables of the commands and of `docker-compose.yml`, and those
+that Kubernetes sets for a Service, get no warning.
 """
 
 SUBJECT = """

@@ -1,5 +1,6 @@
 """Reports the replicas of a topic on this node, the node itself, and what it knows of the cluster."""
 
+from collections.abc import Mapping
 from dataclasses import asdict
 from functools import partial
 from importlib.metadata import version
@@ -167,6 +168,10 @@ class CoreReports:
 
 def log_levels_reporter(levels: LogLevels) -> Reporter:
     return Reporter(reports.LOG_LEVELS, ResourceKind.BROKER, lambda _: levels.report())
+
+
+def variables_reporter(unknown: Mapping[str, str]) -> Reporter:
+    return Reporter(reports.UNKNOWN_VARIABLES, ResourceKind.BROKER, lambda _: dict(unknown), _first_half)
 
 
 def _first_half(state: Object) -> Object:
