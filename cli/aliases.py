@@ -75,6 +75,26 @@ def _options_of(context: click.Context) -> list[str]:
     return [name for option in options for name in (*option.opts, *option.secondary_opts)]
 
 
+class OneNameCommand(click.Command):
+    """A command with one argument, which adds a hint to the error if it gets several names or none."""
+
+    allow_extra_args = True
+
+    def __init__(self, *args: Any, if_several: str, if_none: str = "", **others: Any) -> None:
+        super().__init__(*args, **others)
+        self.if_several = if_several
+        self.if_none = if_none
+
+    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+        try:
+            extra = super().parse_args(ctx, args)
+        except click.MissingParameter as error:
+            ctx.fail(f"{error.format_message()} {self.if_none}".rstrip())
+        if extra and not ctx.resilient_parsing:
+            ctx.fail(f"Got unexpected extra argument {extra[0]!r}. {self.if_several}")
+        return extra
+
+
 class AliasedOption(click.Option):
     """A click option that also accepts the spellings in `aliases`, which the help does not show."""
 

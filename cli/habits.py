@@ -1,16 +1,24 @@
-"""What users of Kafka's scripts type. A spelling that means exactly the same here is translated; for others, see hints.py."""
+"""What users of Kafka's scripts, rpk, kafkactl and kcat type.
+
+A spelling that means exactly the same here is translated; for others, see hints.py.
+"""
 
 import click
 
 from quorumlog.cli.names import GroupArgument, TopicArgument
 
-ARGUMENTS = {"--topic": TopicArgument, "--group": GroupArgument}
+ARGUMENTS = {"--topic": TopicArgument, "-t": TopicArgument, "--group": GroupArgument, "-g": GroupArgument}
 OPTIONS = {
     **dict.fromkeys(("--bootstrap-servers", "--broker-list", "--brokers"), "--bootstrap-server"),
     **dict.fromkeys(("--consumer.config", "--producer.config"), "--command-config"),
     **dict.fromkeys(("--consumer-property", "--producer-property", "--command-property"), "-X"),
     "--max-messages": "--max",
+    **dict.fromkeys(("-r", "--replicas"), "--replication-factor"),
+    **dict.fromkeys(("-c", "--topic-config"), "--set"),
+    "-t": "--topic",
+    "-g": "--group",
 }
+OUTPUTS = ("table", "json", "yaml")  # after -o, any other word is an offset, as in kcat
 ACTIONS = ("--list", "--describe", "--create", "--alter", "--delete")
 SECURE_PROTOCOLS = ("SSL", "SASL_PLAINTEXT", "SASL_SSL")
 
@@ -33,6 +41,10 @@ def with_our_options(command: click.Command, words: list[str]) -> list[str]:
                 translated.append(rest.pop(0))
         elif OPTIONS.get(name) in own:
             rest[:0] = [OPTIONS[name], value] if equals else [OPTIONS[name]]
+        elif word == "-o" and "--output" in own and rest and rest[0] in OUTPUTS:
+            rest.insert(0, "--output")
+        elif word.startswith("-o") and "--output" in own and word[2:].removeprefix("=") in OUTPUTS:
+            translated += ["--output", word[2:].removeprefix("=")]
         elif word == "--from-beginning" and "--from" in own:
             translated += ["--from", "beginning"]
         elif name in as_arguments and equals and not value.startswith("-"):

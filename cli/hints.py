@@ -1,4 +1,4 @@
-"""Hints after an unknown command or option.
+"""Hints after an unknown command or option, or a wrong number of arguments.
 
 A hint comes from a table of meanings, or corrects one slip of the fingers. A name that only looks similar is never suggested,
 because it can do something else: `recover` for `create`, or `drain` for `undrain`.
@@ -10,7 +10,7 @@ from collections.abc import Collection
 MEANINGS = {
     **dict.fromkeys(("status", "info", "cluster info"), "`quorumlog cluster status`"),
     **dict.fromkeys(("health", "ping"), "`quorumlog cluster health`"),
-    **dict.fromkeys(("broker", "brokers"), "`quorumlog nodes list`"),
+    **dict.fromkeys(("broker", "brokers", "get brokers", "list brokers", "describe broker"), "`quorumlog nodes list`"),
     **dict.fromkeys(("lag", "consumers", "consumer-groups", "groups lag"), "`quorumlog groups list`"),
     **dict.fromkeys(("up", "start", "cluster start"), "`quorumlog local up` for a cluster on this machine"),
     **dict.fromkeys(("down", "stop", "cluster stop"), "`quorumlog local down` for a cluster on this machine"),
@@ -21,8 +21,15 @@ MEANINGS = {
     "consumer-groups describe": "`quorumlog groups describe GROUP`",
     "consumer-groups delete": "`quorumlog groups delete GROUP`",
     "consumer-groups reset-offsets": "`quorumlog groups reset GROUP --topic TOPIC --to earliest`",
-    "local stop": "`quorumlog local down`",
-    "local restart": "`quorumlog local down`, and then `quorumlog local up`",
+    "get consumer-groups": "`quorumlog groups list`",
+    "groups seek": "`quorumlog groups reset GROUP --topic TOPIC --to earliest`",
+    "local stop": "`quorumlog local kill 1 --signal TERM` for node 1, or `quorumlog local down` for all nodes",
+    "local restart": "`quorumlog local kill 1 --signal TERM` and then `quorumlog local start 1` for node 1. "
+    "For all nodes, use `quorumlog local down` and then `quorumlog local up`",
+    **dict.fromkeys(
+        ("bench", "benchmark", "load", "load-test", "perf", "perf-test", "producer-perf-test", "consumer-perf-test"),
+        "`quorumlog chaos --faults none --rate 5000` for a checked load. Kafka's own kafka-producer-perf-test also works",
+    ),
     "delete-records": "`quorumlog topics delete-records TOPIC --before OFFSET`",
     "topics add-partitions": "`quorumlog topics grow TOPIC COUNT`",
 }
@@ -34,11 +41,13 @@ VERBS = {
     **dict.fromkeys(("edit", "update", "set"), ("alter",)),
 }
 RESET_MODES = "--dry-run previews the reset, and --yes makes it"
+TOPIC_NAMES = "quorumlog topics list --output json | jq -r '.[].name'"
+DELETE_MATCHING = f"`for name in $({TOPIC_NAMES} | grep '^test-'); do quorumlog topics delete $name; done`"
 # Options of Kafka's scripts, by the command in which users try them -> what to use.
 KAFKAS_OPTIONS = {
     "topics alter --add-config": "--set",
     "topics alter --partitions": "`quorumlog topics grow TOPIC COUNT`",
-    "topics create --replicas": "--replication-factor",
+    **dict.fromkeys(("topics delete --regex", "topics delete -r"), DELETE_MATCHING),
     "topics describe --under-replicated-partitions": "`quorumlog cluster health`",
     "topics describe --unavailable-partitions": "`quorumlog cluster health`",
     "configs alter --add-config": "--set",
@@ -49,7 +58,7 @@ KAFKAS_OPTIONS = {
         for option in ("entity-type", "entity-name", "topic", "group", "broker")
     },
     **{f"consume {option}": "--max" for option in ("-n", "-c", "--num", "--count")},
-    "consume --offset": "--from",
+    **dict.fromkeys(("consume --offset", "consume -o"), "--from for an offset, or --format for the form of the output"),
     "consume --include": "--regex",
     "consume --timeout-ms": "--timeout, which takes seconds",
     "consume --property": "--format, such as --format '{key}: {value}'",
@@ -86,6 +95,8 @@ def option_hint(path: list[str], option: str, names: Collection[str]) -> str:
     """Return the sentence for an option that is none of the `names` of the command at `path`, or an empty text."""
     if equivalent := KAFKAS_OPTIONS.get(" ".join([*path, option])):
         return f"Use {equivalent}."
+    if option in ("-o", "--format") and "--output" in names:
+        return "Use --output."
     meant = [name for name in names if is_slip(option.lstrip("-"), name.lstrip("-")) or name.startswith(f"{option}-")]
     return _question(meant) if meant else ""
 

@@ -53,7 +53,7 @@ COMMANDS = {
     "mirror": ("quorumlog.cli.mirror", "Copy topics from another cluster with their offsets, and take over from it."),
     "nodes": ("quorumlog.cli.nodes", "List nodes, and take them out of service."),
     "outbox": ("quorumlog.cli.connect.outbox", "Publish the events that a service stores in its own database."),
-    "partitions": ("quorumlog.cli.partitions.commands", "Find hot partitions, and the keys that cause them."),
+    "partitions": ("quorumlog.cli.partitions.commands", "Find hot partitions, verify logs, or give up corrupt records."),
     "produce": ("quorumlog.cli.produce", "Send the lines of the standard input to a topic as records."),
     "profile": ("quorumlog.cli.access.profile", "Save a cluster's address and credentials under a name."),
     "projections": (

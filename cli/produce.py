@@ -19,6 +19,7 @@ from quorumlog.admin.records.files import UNDECODABLE, Input
 from quorumlog.admin.records.partitioners import PARTITIONERS
 from quorumlog.admin.records.producing import Sending, check_all, send
 from quorumlog.admin.wording import counted
+from quorumlog.cli.aliases import OneNameCommand
 from quorumlog.cli.names import TopicArgument
 from quorumlog.cli.options import admin_of, client_options, parse_key_value
 from quorumlog.cli.output import output_option, print_data, print_item, printable
@@ -38,19 +39,7 @@ def separator(text: str) -> str:
     return character
 
 
-class ProduceCommand(click.Command):
-    """A command that says where records come from if more arguments follow the topic."""
-
-    allow_extra_args = True
-
-    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
-        extra = super().parse_args(ctx, args)
-        if extra and not ctx.resilient_parsing:
-            ctx.fail(f"Got unexpected extra argument {extra[0]!r}. Use --file FILE, or write the records to the standard input.")
-        return extra
-
-
-@click.command(cls=ProduceCommand)
+@click.command(cls=OneNameCommand, if_several="Use --file FILE, or write the records to the standard input.")
 @click.argument("topic", cls=TopicArgument)
 @click.option(
     "--key", "key_field", metavar="FIELD", help="The key is this top-level field of JSON objects, or this column of CSV."

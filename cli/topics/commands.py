@@ -9,7 +9,7 @@ from quorumlog.admin import Admin, AdminError, ErrorCode, NotFound, partly
 from quorumlog.admin.metadata import Topic
 from quorumlog.admin.units import size_text
 from quorumlog.admin.wording import counted, utc_text
-from quorumlog.cli.aliases import AliasedGroup
+from quorumlog.cli.aliases import AliasedGroup, OneNameCommand
 from quorumlog.cli.dependents import warn_of_dependents
 from quorumlog.cli.names import TopicArgument
 from quorumlog.cli.options import admin_option, confirm_removal, removal_options, set_option
@@ -22,6 +22,8 @@ from quorumlog.cli.topics.moves import elect, move, moves
 Result = TypeVar("Result")
 Row = dict[str, Any]
 
+ALL_TOPICS = "`quorumlog topics list` shows all topics, and `quorumlog cluster status` each partition that has a problem."
+
 
 @click.group(cls=AliasedGroup, aliases={"move": "reassign", "moves": "reassignments"})
 def topics() -> None:
@@ -32,7 +34,7 @@ for command in (move, moves, elect, alter, add_partitions, grow, delete_records,
     topics.add_command(command)
 
 
-@topics.command()
+@topics.command(cls=OneNameCommand, if_several="Use `for name in a b; do quorumlog topics create $name; done`.")
 @click.argument("name", cls=TopicArgument)
 @click.option("-p", "--partitions", type=click.IntRange(min=1), help="Number of partitions. [default: the cluster's]")
 @click.option(
@@ -90,7 +92,7 @@ def list_topics(admin: Admin, output: str) -> None:
     print_rows(rows, output, columns=("name", "partitions", "replication_factor", "under_replicated", "leaderless"))
 
 
-@topics.command()
+@topics.command(cls=OneNameCommand, if_several=ALL_TOPICS, if_none=ALL_TOPICS)
 @click.argument("name", cls=TopicArgument)
 @watch_option
 @admin_option
@@ -197,7 +199,7 @@ def _if_permitted(what: str, request: Callable[[], Result]) -> Result | None:
         return None
 
 
-@topics.command()
+@topics.command(cls=OneNameCommand, if_several="Use `for name in a b; do quorumlog topics delete $name; done`.")
 @click.argument("name", cls=TopicArgument)
 @click.option("--if-exists", is_flag=True, help="If there is no such topic, exit with status 0.")
 @removal_options
