@@ -4,21 +4,25 @@ A node that is cut off from the quorum still answers, with old metadata. A node 
 """
 
 import queue
+import socket
 import threading
 import time
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
+from quorumlog.host.readiness import request_readiness
 from quorumlog.wire.client.conversation import OutgoingRequest
 from quorumlog.wire.codes import ApiKey, ErrorCode
 
-from .connection import Connection, ConnectionProblem, NodeUnavailable
+from .connection import Connection, ConnectionProblem, NodeUnavailable, join_address, split_address
 from .errors import AdminError, Unavailable, WrongLogin
 
 QUORUM = {"topics": [{"topic_name": "__cluster_metadata", "partitions": [{"partition_index": 0}]}]}
 QUORUM_TIMEOUT_S = 8.0  # longer than a node searches for a leader before it says that there is none
 CONTACT_TIMEOUT_S = 11.0
 LOCAL_ADDRESS = "127.0.0.1:19092"  # the default of the commands
+USUAL_PORTS = (9092, 9093, 9094, 19092, 19093, 19094)  # of docker-compose.yml and `quorumlog local`
+HTTP_PORT_OFFSET = 200  # of `quorumlog local`, and of the ports in the documentation
 HEAD_START_S = 0.1  # of an address, before the next one is tried beside it (RFC 8305)
 
 
@@ -59,6 +63,21 @@ def examine(connection: Connection) -> Contact:
     if response.error_code or not response.topics:
         raise NodeUnavailable(address, ConnectionProblem.LEADERLESS)
     return Contact(address, response.topics[0].partitions[0].leader_id)
+
+
+def unready_reason_behind(failure: NodeUnavailable) -> str:
+    """Return why the node of a failed connection is not ready, if its HTTP port says so, and otherwise "".
+
+    A node opens its Kafka port only when it has joined the cluster. Until then the port refuses connections, or Docker accepts
+    and closes them.
+    """
+    host, port = split_address(failure.address) or ("", 0)
+    cause = failure.__cause__
+    is_closed = isinstance(cause, OSError) and not isinstance(cause, TimeoutError | socket.gaierror)
+    if port not in USUAL_PORTS or not is_closed or failure.finding is ConnectionProblem.REFUSING:
+        return ""
+    readiness = request_readiness(join_address(host, port + HTTP_PORT_OFFSET))
+    return readiness.reason if readiness.is_from_node else ""
 
 
 def make_contact(addresses: Sequence[str], attempt: Callable[[str], Contact]) -> Contact:
@@ -106,11 +125,18 @@ def _without_quorum(failures: Sequence[NodeUnavailable]) -> Contact:
     ]:
         kind = WrongLogin if any(refusal.is_wrong_login for refusal in refusals) else AdminError
         raise (Unavailable if all(refusal.is_retriable for refusal in refusals) else kind)("; ".join(map(str, refusals)))
-    if any(failure.finding is ConnectionProblem.FOREIGN for failure in failures):
-        raise Unavailable(f"{details}: is this the port for Kafka clients, and does it need TLS?")
+    if foreign := [failure for failure in failures if failure.finding is ConnectionProblem.FOREIGN]:
+        question = "is this the port for Kafka clients, and does it need TLS?"
+        if all(failure.is_guess for failure in foreign):
+            question += " Behind Docker or a proxy, the node may also be starting, or waiting for a quorum."
+        raise Unavailable(f"{details}: {question}")
+    if any(failure.finding is ConnectionProblem.UNREADY for failure in failures):
+        raise Unavailable(f"no node has joined a quorum: a majority of the voters must be up and reach each other. {details}")
     reasons = {failure.detail for failure in failures}
     where = ",".join(failure.address for failure in failures)
     error = Unavailable(f"no node answers at {where}: {reasons.pop()}" if len(reasons) == 1 else f"no node answers: {details}")
-    hint = "`quorumlog local up` starts a cluster on this machine, and --bootstrap-server names another cluster."
-    container_hint = "For a container that publishes port 9092, add `-b localhost:9092`."
-    raise error.with_details([hint, container_hint] if where == LOCAL_ADDRESS else [])
+    hints = [
+        "If the nodes are down, `docker-compose up -d` or `quorumlog local up` starts a cluster on this machine.",
+        "--bootstrap-server names another cluster. For a container that publishes port 9092, add `-b localhost:9092`.",
+    ]
+    raise error.with_details(hints if where.partition(",")[0] == LOCAL_ADDRESS else [])

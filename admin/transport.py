@@ -19,7 +19,7 @@ from quorumlog.wire.encoding import Body
 
 from .advertised import BROKERS, REMEDY, AddressCheck, WrongAddress
 from .connection import Connection, ConnectionProblem, NodeUnavailable, join_address
-from .contact import Contact, examine, make_contact
+from .contact import Contact, examine, make_contact, unready_reason_behind
 from .errors import AdminError, NotFound, PartialFailure, Unavailable, checked, error_in
 from .retry import is_retriable, persist
 from .settings.servers import Servers
@@ -221,7 +221,8 @@ class Transport:
     def check_addresses(self, notify: Callable[[str], None]) -> None:
         """Check the advertised addresses at the first request, and pass each line of a diagnosis to `notify`.
 
-        If none of them works, requests for particular nodes then fail within seconds.
+        If none of them works, requests for particular nodes then fail within seconds. A node whose Kafka port is closed is
+        asked for its reason.
         """
         self._address_check = AddressCheck(
             read_brokers=lambda: self.send(ApiKey.METADATA, {"topics": []}, versions=BROKERS.versions),
@@ -305,8 +306,13 @@ class Transport:
         return contact
 
     def _examine(self, address: str) -> Contact:
-        with self._connection(address) as connection:
-            return examine(connection)
+        try:
+            with self._connection(address) as connection:
+                return examine(connection)
+        except NodeUnavailable as error:
+            if self._address_check is not None and (reason := unready_reason_behind(error)):
+                raise NodeUnavailable(address, ConnectionProblem.UNREADY, reason) from error
+            raise
 
     def _controller(self) -> Node:
         """Return the controller of a cluster without a metadata quorum (ZooKeeper), or None while it has none."""

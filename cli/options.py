@@ -5,7 +5,7 @@ import os
 import sys
 from collections.abc import Callable
 from dataclasses import replace
-from typing import Any, TypeVar
+from typing import Any, TypeVar, cast
 
 import click
 from click.core import ParameterSource
@@ -19,13 +19,13 @@ from quorumlog.admin.settings.servers import NAMES, Servers, canonical
 from quorumlog.admin.suggest import unknown
 from quorumlog.admin.units import bytes_per_s, setting_value
 from quorumlog.cli.aliases import AliasedOption
+from quorumlog.cli.ambiguity import check_choice, source_of
 from quorumlog.cli.habits import without_protocol
 from quorumlog.cli.output import printable
 from quorumlog.cli.progress import notify
 from quorumlog.cli.seconds import Seconds
 from quorumlog.cli.stopping import limit_time
-from quorumlog.local.default_cluster import development_servers
-from quorumlog.local.development import development_directory
+from quorumlog.local.default_cluster import find_default_cluster
 
 Value = TypeVar("Value")
 Target = tuple[str, tuple[int, ...]]  # a topic and some of its partitions; none means all
@@ -85,6 +85,14 @@ def _bootstrap_options(command: Command, *, takes_tuning: bool, has_login: bool 
     The last three are eager, so click processes them first, and their callbacks store the values in `context.meta`. The callback
     of --bootstrap-server then combines everything into one `Servers`. With `takes_tuning`, -X accepts librdkafka's properties.
     """
+
+    @functools.wraps(command)
+    def checked(*arguments: Any, **parameters: Any) -> Any:
+        context = click.get_current_context()
+        if default := context.meta.pop(DEFAULT_CLUSTER, None):  # --watch calls a command several times
+            check_choice(context, default)
+        return command(*arguments, **parameters)
+
     properties = click.option(
         "-X",
         "properties",
@@ -96,7 +104,7 @@ def _bootstrap_options(command: Command, *, takes_tuning: bool, has_login: bool 
         help=f"A client property, as in --command-config{', or one of librdkafka' if takes_tuning else ''}. Repeatable.",
     )
     servers = _bootstrap_server(callback=functools.partial(_on_addresses, has_login))
-    return _profile(_command_config(servers(properties(command))))
+    return cast(Command, _profile(_command_config(servers(properties(checked)))))
 
 
 def admin_of(servers: Servers, *, needs_quorum: bool = True) -> Admin:
@@ -158,25 +166,34 @@ def _on_addresses(has_login: bool, context: click.Context, _option: click.Parame
         overrides["bootstrap.servers"] = parse_addresses(overrides["bootstrap.servers"])
     are_given = origin is not ParameterSource.DEFAULT
     source = context.meta.get(SOURCE)
-    if not are_given and source is None and "bootstrap.servers" not in overrides:
-        text, source = _default_cluster(text, is_completing=context.resilient_parsing)
-    servers = choose(text, are_given=are_given, source=source, overrides=overrides, has_login=has_login)
+    servers_at = functools.partial(choose, are_given=are_given, overrides=overrides, has_login=has_login)
+    servers = servers_at(text if are_given else "", source=source)
+    context.meta[HAS_ADDRESSES] = bool(servers.addresses)
+    if not servers.addresses and (addresses := _default_servers()):
+        servers = servers.at([addresses])
+    elif not servers.addresses:
+        has_properties = source is not None or bool(Profiles.load().current)
+        default = find_default_cluster(servers.security, may_be_development=not has_properties)
+        context.meta[DEFAULT_CLUSTER] = default
+        if login := source_of(default.chosen):
+            servers = servers_at("", source=login)
+        servers = servers.at([default.chosen.addresses])
     return replace(servers, tuning=tuple(tuning.items()))
 
 
-def _default_cluster(address: str, *, is_completing: bool) -> tuple[str, PropertySource | None]:
-    """Return the addresses and client properties of the development cluster if it is the default, or else `address` and None."""
-    servers = development_servers(address)
-    if servers is None or Profiles.load().current:
-        return address, None
-    if not is_completing and sys.stderr is not None and not sys.stderr.isatty():  # a script may be meant for `address`
-        notify(f"using the development cluster at {servers.partition(',')[0]}")
-    properties = development_directory() / "client.properties"  # of `local up --secure`
-    return servers, PropertySource(str(properties), is_option=False) if properties.exists() else None
+def _default_servers() -> str:
+    """Return the addresses in QUORUMLOG_DEFAULT_SERVERS, which apply if no option, file or profile has any."""
+    text = os.environ.get("QUORUMLOG_DEFAULT_SERVERS", "")
+    try:
+        return parse_addresses(text) if text else ""
+    except click.BadParameter as error:
+        raise click.UsageError(f"QUORUMLOG_DEFAULT_SERVERS: {error.message}") from error
 
 
 SOURCE = "quorumlog.source"  # in the context: the file or profile that was named
 PROPERTIES = "quorumlog.properties"  # those of -X: for the connection, and for librdkafka
+HAS_ADDRESSES = "quorumlog.has_addresses"  # whether an option, a variable, a file or a profile has named the cluster
+DEFAULT_CLUSTER = "quorumlog.default_cluster"  # the cluster that was found on this machine otherwise
 _bootstrap_server = functools.partial(
     click.option,
     "-b",
@@ -185,10 +202,9 @@ _bootstrap_server = functools.partial(
     envvar="QUORUMLOG_BOOTSTRAP_SERVER",
     type=parse_addresses,
     default=LOCAL_ADDRESS,
-    show_default=True,
     show_envvar=True,
     metavar="HOST:PORT[,...]",
-    help="Addresses of one or more nodes. If nothing listens at the default, those of the development cluster.",
+    help="Addresses of one or more nodes. By default, 127.0.0.1:19092 to 19094, or else the development cluster.",
 )
 _time_limit = click.option(
     "--timeout",

@@ -4,7 +4,6 @@ The directory and its files are described in layout.py.
 """
 
 import contextlib
-import json
 import os
 import shutil
 import signal
@@ -13,8 +12,9 @@ import time
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import TYPE_CHECKING, NoReturn
+from typing import NoReturn
 
+from quorumlog.host.readiness import unready_reason
 from quorumlog.host.support import why_node_unsupported
 from quorumlog.local.busy_ports import refuse_taken_ports
 from quorumlog.local.layout import (
@@ -32,9 +32,6 @@ from quorumlog.local.layout import (
 from quorumlog.local.processes import Process, find_process, is_paused, parent_of, send_signal, spawn, wait_for_effect, wait_gone
 from quorumlog.local.running import NODE_MODULE, former_directory, local_command, running_nodes
 
-if TYPE_CHECKING:
-    from http.client import HTTPConnection
-
 NODE_COMMAND = (sys.executable, "-P", "-m", NODE_MODULE)
 CLAIMS = "owners"  # the folder of a bucket that names its cluster
 FAILED_START = "failed-start-"  # how the folders begin that have the data of a failed first start
@@ -42,7 +39,6 @@ POLL_S = 0.015
 SLOW_POLL_S, SLOW_AFTER_S = 0.2, 3.0  # on a busy machine, frequent probes take CPU time from the nodes
 CATCHING_UP = "catching up"  # how /readyz begins for a node that only lacks copies
 RESTORED_IN_PART = 3  # a status of `quorumlog restore`
-PROBE_TIMEOUT_S = 1.0
 KILL_TIMEOUT_S = 10.0
 START_TIMEOUT_S = 60.0
 STOP_TIMEOUT_S = 30.0
@@ -479,60 +475,6 @@ def environment() -> dict[str, str]:
     They may configure another node, for example in its container, and must not reach a local cluster.
     """
     return {name: value for name, value in os.environ.items() if not name.startswith("QUORUMLOG_")}
-
-
-def unready_reason(address: str, on_warning: Callable[[str], None] = lambda _: None) -> str:
-    """Return why the node at an HTTP address (host:port) is not ready, or "" if it is ready.
-
-    If the response has a warning, it is passed to `on_warning`, even for a ready node.
-    """
-    import http.client
-    import ssl
-
-    host, _, port = address.rpartition(":")
-    plain = http.client.HTTPConnection(host, int(port), timeout=PROBE_TIMEOUT_S)
-    try:
-        return _requested(plain, on_warning)
-    except (ConnectionRefusedError, TimeoutError) as error:
-        return f"{address} does not answer: {error}"
-    except (OSError, http.client.HTTPException):
-        # Perhaps http_tls is set. The certificate is not verified, because the node is on this machine.
-        no_trust = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-        no_trust.check_hostname = False
-        no_trust.verify_mode = ssl.CERT_NONE
-        secure = http.client.HTTPSConnection(host, int(port), timeout=PROBE_TIMEOUT_S, context=no_trust)
-    try:
-        return _requested(secure, on_warning)
-    except (OSError, http.client.HTTPException) as error:
-        return f"{address} does not answer: {error}"
-
-
-def _requested(connection: "HTTPConnection", on_warning: Callable[[str], None]) -> str:
-    """Request /readyz, close the connection, and return why the node is not ready, or "" if it is ready."""
-    try:
-        connection.request("GET", "/readyz")
-        response = connection.getresponse()
-        body = response.read(4096).decode(errors="replace")
-        if warning := _warning_in(body):
-            on_warning(warning)
-        return "" if response.status == 200 else _reason_in(body) or f"/readyz answered {response.status}"
-    finally:
-        connection.close()
-
-
-def _warning_in(body: str) -> str:
-    try:
-        return str(json.loads(body)["warning"])
-    except (ValueError, KeyError, TypeError):
-        return ""
-
-
-def _reason_in(body: str) -> str:
-    try:
-        fields = json.loads(body)
-    except ValueError:
-        return body.strip()
-    return str(fields.get("reason", fields)) if isinstance(fields, dict) else body.strip()
 
 
 def describe_exit(code: int) -> str:

@@ -64,13 +64,17 @@ class LocalNode:
         return ("run", "--config", str(self.config_file))
 
     @property
+    def kafka_port(self) -> int:
+        return int(self.kafka.rpartition(":")[2])
+
+    @property
     def http_port(self) -> int:
         return int(self.http.rpartition(":")[2])
 
     @property
     def container_port(self) -> int:
         """The Kafka port for containers, if the cluster has a listener for them."""
-        return int(self.kafka.rpartition(":")[2]) + CONTAINER_PORT_OFFSET
+        return self.kafka_port + CONTAINER_PORT_OFFSET
 
     def log_tail(self, line_count: int = LOG_TAIL_LINES) -> str:
         """Return the last lines of the node's log, or "" if there is no log."""

@@ -20,6 +20,7 @@ from typing import Any
 from urllib.parse import urlsplit
 
 from quorumlog.admin.connection import Connection, NodeUnavailable, join_address, split_address
+from quorumlog.admin.contact import HTTP_PORT_OFFSET
 from quorumlog.admin.errors import Unavailable, WrongLogin
 from quorumlog.admin.schemas.registry import PROBE_TIMEOUT_S, Refusal, Registry, Unreachable
 from quorumlog.admin.settings.oauth import ProviderUnavailable, TokenError
@@ -28,7 +29,6 @@ from quorumlog.wire import reports
 from quorumlog.wire.client.conversation import OutgoingRequest
 from quorumlog.wire.codes import ApiKey
 
-HTTP_PORT_OFFSET = 200  # of `quorumlog local`, and of the ports in the documentation
 FACTS = reports.FACTS.name
 BROKER = 4  # a kind of resource
 REGISTRY = 100  # a kind of coordinator that only quorumlog has

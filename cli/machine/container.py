@@ -22,7 +22,8 @@ from quorumlog.admin import AdminError, Servers
 from quorumlog.cli.console import PORT as CONSOLE_PORT
 from quorumlog.cli.stopping import StopSignals
 from quorumlog.host.disk import LOCK_NAME
-from quorumlog.local.cluster import NODE_COMMAND, START_TIMEOUT_S, STOP_TIMEOUT_S, unready_reason
+from quorumlog.host.readiness import unready_reason
+from quorumlog.local.cluster import NODE_COMMAND, START_TIMEOUT_S, STOP_TIMEOUT_S
 from quorumlog.local.containers import LISTENER, listener_settings
 from quorumlog.local.development import BASE_PORT
 from quorumlog.local.layout import ALL_INTERFACES, DEFAULT_BASE_PORT, HOST, HTTP_PORT_OFFSET, PEER_PORT_OFFSET

@@ -31,6 +31,7 @@ from quorumlog.local.cluster import (
     NotReady,
 )
 from quorumlog.local.containers import DOCKER_HOST_NAME
+from quorumlog.local.default_cluster import forget_standard_cluster
 from quorumlog.local.development import BASE_PORT, development_directory
 from quorumlog.local.layout import (
     DEFAULT_BASE_PORT,
@@ -158,7 +159,7 @@ def up(
     """Start a cluster and run it until Ctrl-C. It keeps its data and its options for the next start.
 
     Without --dir and --memory, this is your development cluster: it is at localhost:9092, has the web console, and the other
-    commands find it by themselves.
+    commands find it by themselves, unless a cluster at port 19092 is up.
 
     \b
     quorumlog local up --detach
@@ -208,6 +209,8 @@ def up(
     else:
         processes = LocalProcesses(directory, die_with_parent=False)
         is_development = processes.directory == development_directory()
+        if is_development:
+            forget_standard_cluster()
         before = RememberedOptions.read(directory) or RememberedOptions(console_port=CONSOLE_PORT if is_development else None)
         options = replace(
             before.with_settings(dict(settings), unset),

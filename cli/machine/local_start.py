@@ -12,7 +12,6 @@ from typing import Any
 
 import click
 
-from quorumlog.admin.contact import LOCAL_ADDRESS
 from quorumlog.admin.settings.profiles import Profiles
 from quorumlog.admin.wording import counted
 from quorumlog.cli.local_console import LocalConsole
@@ -20,7 +19,7 @@ from quorumlog.cli.stopping import StopRequested, StopSignals
 from quorumlog.local.busy_ports import refuse_taken_port
 from quorumlog.local.cluster import RESTORED_IN_PART, LocalProcesses, StillCopying, describe_exit
 from quorumlog.local.containers import BRIDGE
-from quorumlog.local.default_cluster import development_servers
+from quorumlog.local.default_cluster import find_default_cluster
 from quorumlog.local.development import development_directory
 from quorumlog.local.failed_start import undoing_failure
 from quorumlog.local.layout import HOST, LocalClusterError, container_listen_host
@@ -145,7 +144,7 @@ def print_addresses(processes: LocalProcesses, remembered: RememberedOptions, st
         target = ""
         if _commands_use_another_cluster():
             properties = shlex.quote(str(secured.client_properties))
-            target = f" -b {nodes[0].kafka}" + (f" --command-config {properties}" if secured.exists else "")
+            target = f" -b {processes.bootstrap_servers}" + (f" --command-config {properties}" if secured.exists else "")
         click.echo(f"the data is in {processes.directory}\n\nTry it{'' if detach else ' in another terminal'}:")
         click.echo(f"  quorumlog topics create greetings{target}")
         click.echo(f"  echo hello | quorumlog produce greetings{target}")
@@ -156,8 +155,9 @@ def print_addresses(processes: LocalProcesses, remembered: RememberedOptions, st
 
 def _commands_use_another_cluster() -> bool:
     """Return whether a variable, a profile or a cluster at the default address has precedence over the development cluster."""
-    has_variable = any(os.environ.get(f"QUORUMLOG_{name}") for name in ("BOOTSTRAP_SERVER", "COMMAND_CONFIG", "PROFILE"))
-    return has_variable or bool(Profiles.load().current) or development_servers(LOCAL_ADDRESS) is None
+    names = ("BOOTSTRAP_SERVER", "DEFAULT_SERVERS", "COMMAND_CONFIG", "PROFILE")
+    has_variable = any(os.environ.get(f"QUORUMLOG_{name}") for name in names)
+    return has_variable or bool(Profiles.load().current) or not find_default_cluster().chosen.is_development
 
 
 def print_container_advice(container_host: str, listen_host: str) -> None:

@@ -13,7 +13,7 @@ from http.server import BaseHTTPRequestHandler
 from socketserver import TCPServer
 from typing import Any
 
-from quorumlog.local.cluster import unready_reason
+from quorumlog.host.readiness import unready_reason
 from quorumlog.local.hosting.plan import HostedNode
 from quorumlog.local.layout import LocalClusterError
 

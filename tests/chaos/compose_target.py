@@ -17,7 +17,7 @@ import time
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
-from quorumlog.local.cluster import unready_reason
+from quorumlog.host.readiness import unready_reason
 from tests.chaos.local_target import CONTROLLER_TIMEOUT_S, KILL_TIMEOUT_S, POLL_S, SETTINGS, START_TIMEOUT_S
 from tests.chaos.targets import Ability, Disks, Links, TargetError
 from tests.cluster.leaders import metric

@@ -13,8 +13,9 @@ from collections.abc import Mapping, Sequence
 from datetime import timedelta
 from pathlib import Path
 
+from quorumlog.host.readiness import unready_reason
 from quorumlog.local.certificates import make_certificates, node_pair
-from quorumlog.local.cluster import NODE_COMMAND, describe_exit, environment, quoted_log, unready_reason
+from quorumlog.local.cluster import NODE_COMMAND, describe_exit, environment, quoted_log
 from quorumlog.local.layout import HOST, LocalNode, ReservedPorts, toml_text
 from quorumlog.local.processes import Process, find_process, send_signal, spawn, wait_for_effect, wait_gone
 from tests.chaos.disks import LocalDisks

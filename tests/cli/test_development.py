@@ -15,9 +15,9 @@ from click.testing import CliRunner
 
 from quorumlog.cli.options import bootstrap_option
 from quorumlog.local.cluster import LocalProcesses
-from quorumlog.local.default_cluster import development_servers
 from quorumlog.local.development import development_directory
 from quorumlog.local.layout import ReservedPorts, is_free, read_layout
+from quorumlog.testing import Cluster
 from tests.cli.test_local import FAKE_NODE, node_processes
 from tests.cluster.raw import eventually
 from tests.docs.blocks import ROOT, blocks
@@ -36,13 +36,26 @@ def port(tmp_path, monkeypatch, run):
     monkeypatch.setattr("quorumlog.cli.machine.local.BASE_PORT", ports.base_port)
     monkeypatch.setattr("quorumlog.local.failed_start.BASE_PORT", ports.base_port)
     monkeypatch.setattr("quorumlog.cli.machine.local.CONSOLE_PORT", ports.base_port + 99)
-    for module in ("options", "machine.local_start"):
-        monkeypatch.setattr(
-            f"quorumlog.cli.{module}.development_servers", lambda _: development_servers(f":{ports.base_port + 50}")
-        )
+    monkeypatch.setattr("quorumlog.local.standard_cluster.DEFAULT_BASE_PORT", ports.base_port + 50)
     yield ports.base_port
     run("local", "down")
     ports.release()
+
+
+@pytest.fixture(autouse=True)
+def docker(tmp_path_factory, monkeypatch):
+    """A fake `docker ps`, which prints the file `running` of this folder, or with --all the file `all`. It fails without them."""
+    folder = tmp_path_factory.mktemp("docker")
+    (folder / "docker").write_text(f'#!/bin/sh\ncd {folder}\nif [ "$2" = --all ]; then cat all; else cat running; fi\n')
+    (folder / "docker").chmod(0o755)
+    monkeypatch.setenv("PATH", f"{folder}:{os.environ['PATH']}")
+    return folder
+
+
+@pytest.fixture
+def standard(port):
+    """The addresses of the cluster at the default ports."""
+    return ",".join(f"127.0.0.1:{port + offset}" for offset in (50, 51, 52))
 
 
 @pytest.fixture
@@ -88,34 +101,108 @@ def test_the_workflow_the_printed_commands_and_a_reset(must, run, port, tmp_path
     assert "orders" not in must("topics", "list")
 
 
-def test_commands_use_it_only_while_it_runs_and_nothing_else_is_chosen(must, directory, port):
-    assert target() == "127.0.0.1:19092"
+def test_commands_use_it_only_while_it_is_up_and_nothing_else_is_chosen(must, directory, port, standard):
+    assert target() == standard
     must(*UP, "--nodes", 1)
     assert target() == f"127.0.0.1:{port}"
     assert target("-b", "other:1") == target("-X", "bootstrap.servers=other:1") == "other:1"
     with socket.create_server(("127.0.0.1", port + 50)):
-        assert target() == "127.0.0.1:19092"
+        assert target() == standard
         assert f"greetings -b 127.0.0.1:{port}" in must(*UP)
     must("local", "kill", 1)
-    assert (directory / "cluster.json").exists() and target() == "127.0.0.1:19092"
+    assert target() == f"127.0.0.1:{port}"
+    with socket.create_server(("127.0.0.1", port)):  # another program has taken its port
+        assert target() == standard
+    os.utime(directory / "cluster.json", (0, 0))  # the machine was restarted
+    assert target() == standard
     must(*UP)
     must("profile", "create", "staging", "bootstrap.servers=staging:1")
     must("profile", "use", "staging")
     assert target() == "staging:1"
 
 
-def test_commands_for_another_local_cluster_do_not_reach_it(must, directory, port, tmp_path, monkeypatch, request):
+def test_commands_for_another_local_cluster_do_not_reach_it(must, directory, port, standard, tmp_path, monkeypatch, request):
     monkeypatch.setattr("quorumlog.local.running.NODE_MODULE", FAKE_NODE[-1])
     other = tmp_path / "other"
     must(*UP, "--nodes", 1)
-    for named, expected in ((other, 19092), (directory, port)):
+    for named, expected in ((other, standard), (directory, f"127.0.0.1:{port}")):
         monkeypatch.setenv("QUORUMLOG_LOCAL_DIR", str(named))
-        assert target() == f"127.0.0.1:{expected}"
+        assert target() == expected
 
     request.addfinalizer(LocalProcesses(other, die_with_parent=False).kill_all)
     must(*UP, "--dir", other, "--nodes", 2, "--base-port", port + 50)
-    must("local", "kill", 1, "--dir", other)
-    assert target() == "127.0.0.1:19092"
+    for node in (1, 2):
+        must("local", "kill", node, "--dir", other)
+        assert target() == standard
+    must("local", "down", "--dir", other)
+    assert target() == f"127.0.0.1:{port}"
+
+
+@pytest.mark.parametrize("stopped", ["", "Exited (0) 1 second ago\n"], ids=["down", "stop"])
+def test_a_compose_cluster_keeps_the_commands_until_it_is_stopped(must, directory, port, standard, docker, stopped):
+    must(*UP, "--nodes", 1)
+    (docker / "running").write_text("shop 127.0.0.1:19094->19094/tcp\n")
+    with socket.create_server(("127.0.0.1", port + 52)):
+        assert target() == standard
+    (docker / "all").write_text("Exited (137) 2 days ago\nExited (0) 3 days ago\n")
+    assert target() == standard
+    (docker / "all").write_text(stopped)
+    assert target() == f"127.0.0.1:{port}"
+
+
+def test_with_two_clusters_commands_name_theirs_and_destroy_nothing_on_a_guess(must, run, port, standard):
+    must(*UP, "--nodes", 1)
+    must("topics", "create", "orders")
+    with Cluster(3, base_port=port + 50) as cluster:
+        for name in ("orders", "only-here"):
+            cluster.create_topic(name)
+        cluster.kill(1)
+        cluster.settled()
+        health = run("cluster", "health")
+        assert health.exit_code == 1 and "node 1 " in health.stdout
+        assert f"using the cluster at 127.0.0.1:{port + 50}, not the development cluster" in health.stderr
+        for line in (
+            "topics delete orders",
+            "topics delete-records orders:0 --before end",
+            "configs alter topic orders --set retention.ms=1",
+            "nodes drain 2",
+            "users create ann --replace",
+        ):
+            refused = run(*line.split(), "--yes")
+            assert refused.exit_code == 1 and f"-b {standard}\n" in refused.stderr, (line, refused.output)
+        assert "would delete" in must("topics", "delete", "orders", "--dry-run")
+        must("topics", "delete", "only-here")  # it can mean only one cluster
+        assert cluster.topics() == ["orders"]
+
+    # Nothing tells whether that cluster was stopped, or its nodes have died.
+    assert "gone for good" in run("topics", "delete", "orders").stderr
+    assert f"using the development cluster at 127.0.0.1:{port}, not" in must("topics", "describe", "orders")
+    must(*UP)
+    must("topics", "delete", "orders")
+
+
+def test_another_cluster_at_a_later_default_port_is_never_used(port):
+    with Cluster(1, base_port=port + 51):
+        assert target() == f"127.0.0.1:{port + 50},127.0.0.1:{port + 52}"
+
+
+def test_the_default_servers_of_a_container_yield_to_any_named_cluster(monkeypatch, tmp_path):
+    monkeypatch.setenv("QUORUMLOG_DEFAULT_SERVERS", "node-1:9092, node-2:9092")
+    (tmp_path / "other").write_text("bootstrap.servers=other:1")
+    (tmp_path / "login").write_text("security.protocol=SSL")
+    assert target() == target("--command-config", str(tmp_path / "login")) == "node-1:9092,node-2:9092"
+    assert target("-b", "other:1") == target("--command-config", str(tmp_path / "other")) == "other:1"
+
+
+def test_a_node_that_waits_for_a_quorum_is_named_as_the_cause(must, run, port, monkeypatch):
+    monkeypatch.setattr("quorumlog.admin.contact.USUAL_PORTS", (port, port + 1))
+    must(*UP, "--nodes", 2)
+    for node in (1, 2):
+        must("local", "kill", node)
+    assert f"no node answers at 127.0.0.1:{port}," in run("topics", "list").stderr
+    run("local", "start", 2, "--timeout", 0)
+    eventually(lambda: f"127.0.0.1:{port + 1} runs, but does not serve clients yet" in run("topics", "list").stderr)
+    assert "a majority of the voters must be up" in run("cluster", "health").stdout
 
 
 @pytest.mark.parametrize(("offset", "option"), [(0, "--base-port"), (99, "--console-port")])

@@ -14,7 +14,7 @@ from random import Random
 import psutil
 import pytest
 
-from quorumlog.local.cluster import unready_reason
+from quorumlog.host.readiness import unready_reason
 from quorumlog.testing import LocalCluster
 from tests.cli.conftest import Run
 from tests.cli.in_step import in_step

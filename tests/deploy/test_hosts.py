@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from quorumlog.local.cluster import unready_reason
+from quorumlog.host.readiness import unready_reason
 from quorumlog.local.hosting.plan import READINESS_PORT_OFFSET, plan_nodes, read_host_file
 from quorumlog.local.hosting.resources import Resources
 from quorumlog.local.layout import ReservedPorts

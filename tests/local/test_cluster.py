@@ -13,8 +13,9 @@ from pathlib import Path
 import psutil
 import pytest
 
+from quorumlog.host.readiness import unready_reason
 from quorumlog.local import cluster as local_cluster
-from quorumlog.local.cluster import LocalProcesses, StillCopying, environment, unready_reason
+from quorumlog.local.cluster import LocalProcesses, StillCopying, environment
 from quorumlog.local.layout import ClusterLayout, LocalClusterError, ReservedPorts, config_fields, plan_layout, toml_text
 from quorumlog.local.processes import find_process
 
