@@ -15,7 +15,7 @@ from click.core import ParameterSource
 
 import quorumlog
 from quorumlog.admin import AdminError, Servers
-from quorumlog.admin.contact import LOCAL_ADDRESS
+from quorumlog.admin.settings.choice import choose
 from quorumlog.admin.wording import counted
 from quorumlog.chaos.container import OWN_CONTAINER
 from quorumlog.chaos.errors import ChaosError
@@ -31,7 +31,16 @@ from quorumlog.chaos.targets.helm import helm_target
 from quorumlog.chaos.targets.local import local_target
 from quorumlog.chaos.targets.target import FAULTS, Target
 from quorumlog.checker.history import read_history
-from quorumlog.cli.options import PROPERTIES, SOURCE, confirm, connection_option, removal_options, set_option, will_ask
+from quorumlog.cli.options import (
+    HAS_ADDRESSES,
+    PROPERTIES,
+    SOURCE,
+    confirm,
+    connection_option,
+    removal_options,
+    set_option,
+    will_ask,
+)
 from quorumlog.cli.output import output_option, print_data, print_result, print_rows, printable, say
 from quorumlog.cli.paths import UserPath
 from quorumlog.cli.progress import TERMINAL, notify
@@ -41,7 +50,7 @@ from quorumlog.local.development import development_directory
 from quorumlog.local.layout import LocalClusterError
 
 STATUSES = {HELD: 0, VIOLATED: 1, TOO_SLOW: 1, INCONCLUSIVE: 3}
-FAULT_COLUMNS = ("fault", "nodes", "at_s", "lasted_s", "fault_s", "recovery_s", "write_pause_s", "read_pause_s")
+FAULT_COLUMNS = ("fault", "nodes", "at_s", "fault_s", "recovery_s", "write_pause_s", "read_pause_s")
 NEEDS_REPAIR_STATUS = 4
 RECORDS_MAX = 3_000_000  # the checker needs the whole history in memory
 TRANSACTIONAL_RECORDS_PER_S = 50
@@ -195,7 +204,7 @@ def _find_target(context: click.Context, options: Options) -> tuple[Target | Non
     servers = options.bootstrap_servers
     has_login = SOURCE in context.meta or any(context.meta.get(PROPERTIES, ()))
     has_addresses = context.get_parameter_source("bootstrap_servers") is not ParameterSource.DEFAULT
-    has_addresses |= has_login and servers.addresses != LOCAL_ADDRESS
+    has_addresses |= has_login and context.meta[HAS_ADDRESSES]
     if options.local is not None:
         directory = options.local or os.environ.get("QUORUMLOG_LOCAL_DIR") or development_directory()
         target = local_target(Path(directory).expanduser())
@@ -206,7 +215,9 @@ def _find_target(context: click.Context, options: Options) -> tuple[Target | Non
     else:
         return None, servers
     if has_login and not has_addresses and target.servers:
-        return target, servers.at([target.servers.addresses])
+        # `servers` is the default cluster of this machine, and may have the development cluster's password.
+        overrides, _ = context.meta[PROPERTIES]
+        return target, choose(target.servers.addresses, are_given=False, source=context.meta.get(SOURCE), overrides=overrides)
     return target, servers if has_addresses or has_login else target.servers
 
 
@@ -332,7 +343,8 @@ def _print(plan: Plan, result: Result, output: str, *, report: Path, history: Pa
         return
     if result.faults:
         say("")
-        print_rows(list(map(asdict, result.faults)), output, FAULT_COLUMNS)
+        rows = [asdict(fault) | {"fault_s": fault.fault_s or fault.lasted_s} for fault in result.faults]
+        print_rows(rows, output, FAULT_COLUMNS)
     counts = [f"{name}: {count:,}" for name, count in result.counts.items() if count or name not in ("altered", "unverified")]
     say("", f"records {', '.join(counts)}; {counted(result.transactions, 'transaction')}")
     if result.anomalies:

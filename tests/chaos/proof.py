@@ -3,6 +3,7 @@
     python -m tests.chaos.proof compose secure-compose helm upgrade --minutes 10
 
 The compose parts build the image unless QUORUMLOG_IMAGE names it, and publish their ports on QUORUMLOG_HOST_ADDRESS.
+They run the command from the host, and then from the image.
 `helm` needs KUBECONFIG and QUORUMLOG_IMAGE, as tests/kubernetes does. `upgrade` starts with the last release.
 The reports stay in build/proof/.
 """
@@ -21,7 +22,7 @@ from pathlib import Path
 
 from quorumlog.local.cluster import LocalProcesses
 from quorumlog.local.layout import ReservedPorts
-from tests.chaos.command.running import Command
+from tests.chaos.command.running import Command, documented
 from tests.compose.stack import HOST, IMAGE, ROOT, Stack, compose_command, run
 from tests.kubernetes.namespace import Installed, Namespace
 from tests.upgrade.released import RELEASES, Program, install
@@ -66,11 +67,21 @@ class Proof:
             stack.up()
             with self._chaos("--compose", project, "--duration", self._seconds) as command:
                 self._require_held(command)
+            self._from_image(project)
         except AssertionError:
             print(stack.logs(60))
             raise
         finally:
             stack.down()
+
+    def _from_image(self, project: str) -> None:
+        """Run the manual's line, for long enough that a slow machine gets each kind of fault."""
+        line = [*compose_command(), *documented("docker compose", containing="docker.sock")]
+        environment = {"COMPOSE_PROJECT_NAME": project, "QUORUMLOG_IMAGE": IMAGE}
+        result = json.loads(run([*line, "--yes", "--output=json", "--duration=3m"], STEP_S, environment))
+        report = (ROOT / result["report"]).replace(REPORTS / f"{self._part}-image.html")
+        assert not result["left_out"], result
+        assert report.stat().st_uid == ROOT.stat().st_uid
 
     def secure_compose(self) -> None:
         self.compose(ROOT / "docker-compose.secure.yml")

@@ -6,6 +6,9 @@ import subprocess
 import sys
 import threading
 import time
+from pathlib import Path
+
+MANUAL = Path(__file__).parents[3] / "docs" / "features" / "chaos.md"
 
 
 class Command:
@@ -51,6 +54,12 @@ class Command:
     def _collect(self):
         with self._process.stdout as output:
             self._output = output.read()
+
+
+def documented(beginning, containing):
+    """Return the words after `beginning` of the manual's only command that contains a text."""
+    [line] = [line for line in MANUAL.read_text().splitlines() if line.startswith(beginning) and containing in line]
+    return line.removeprefix(beginning).split()
 
 
 def wait_until(is_true, timeout_s=180):

@@ -10,12 +10,14 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from quorumlog.chaos.errors import ChaosError
-from quorumlog.chaos.messages import LoadPlan, Outage, Survey
+from quorumlog.chaos.leaders import LeaderLog
+from quorumlog.chaos.messages import LeaderChange, LoadPlan, Outage, Survey
 from quorumlog.chaos.plan import Plan
 from quorumlog.chaos.report import report_page
 from quorumlog.chaos.result import Course, Injected, judge
 from quorumlog.chaos.tally import tally
 from quorumlog.chaos.targets.commands import commands_target
+from quorumlog.chaos.targets.target import FAULTS
 from quorumlog.checker.operations import Operation, Outcome, Poll, Send
 from quorumlog.cli.chaos import chaos
 
@@ -88,11 +90,62 @@ def test_a_pause_lasts_until_the_next_acknowledgment():
     assert [(fault.fault, fault.write_pause_s) for fault in result.faults] == [("kill", 2.5)]
 
 
+@pytest.mark.parametrize(
+    ("course", "limit_s", "pauses"),
+    [
+        (COURSE, 31, {}),
+        (COURSE, 2.5, {"read": 31}),
+        (COURSE, 2.4, {"write": 2.5, "read": 31}),
+        (Course(0, 20, [Injected("kill", (1,), 10, 15)], [Outage(1, 11, 14)]), 2.4, {"write": 2.5, "read": 31}),
+        (replace(COURSE, begin=2), 2.4, {"read": 29}),
+    ],
+)
+def test_any_long_pause_after_the_start_fails_the_run(course, limit_s, pauses):
+    history = sends("abcd", unknown="bc") + last_read("ad")
+    result = judge(history, course, LOAD, max_pause_s=limit_s)
+    assert {pause.kind: pause.pause_s for pause in result.long_pauses} == pauses
+    assert result.outcome == ("too-slow" if pauses else "held")
+    assert ("--max-pause is" in report_page(PLAN, history, result, title="")) == bool(pauses)
+
+
+def test_a_long_pause_does_not_hide_a_loss():
+    assert judge(sends("ab") + last_read("a"), COURSE, LOAD, max_pause_s=0.1).outcome == "violated"
+
+
+def test_outdated_reports_change_no_leader():
+    log = LeaderLog()
+    for now, (leader, epoch) in enumerate([(1, 0), (1, 1), (None, 2), (2, 3), (1, 1), (None, 3), (2, 3)]):
+        log.add_report(0, leader=leader, epoch=epoch, now=now)
+    assert [(change.at_s, change.leader) for change in log.changes] == [(0, 1), (2, None), (3, 2)]
+
+
+def test_the_report_has_versions_leaders_and_recoveries():
+    history = sends("ab") + last_read("ab")
+    course = replace(
+        COURSE,
+        injected=[Injected("kill", (1,), 1, 5, recovery_begin=4)],
+        leaders=[LeaderChange(0, None, 3), LeaderChange(0, 0, 1), LeaderChange(2, 0, None), LeaderChange(3, 0, 4)],
+        left_out=PLAN.left_out(["stop"]),
+    )
+    plan = replace(PLAN, cluster=replace(CLUSTER, versions={1: "0.5.0", 2: "0.5.0"}))
+    page = report_page(plan, history, judge(history, course, LOAD), title="")
+    assert "0.5.0 on nodes 1, 2; unknown on node 3" in page
+    assert "kill from 1.0 s to 4.0 s" in page and "recovery from 4.0 s to 5.0 s" in page
+    assert "controller" in page and "node 1 from 0.0 s to 2.0 s" in page and "none from 2.0 s to 3.0 s" in page
+    assert "kill, pause, isolate (not possible with this target)" in page
+
+
+@given(st.integers(0, 2**53))
+def test_each_kind_comes_before_any_repeats(seed):
+    plan = replace(PLAN, kinds=FAULTS, load=replace(LOAD, seed=seed))
+    assert {fault.kind for fault in itertools.islice(plan.faults(), len(FAULTS))} == set(FAULTS)
+
+
 def test_foreign_text_stays_text():
     history = sends(["<script>"]) + last_read([])
     result = judge(history, replace(COURSE, gaps=["<script>"], repairs=["<script>"]), LOAD)
     assert "<script>" not in report_page(
-        replace(PLAN, cluster=replace(CLUSTER, cluster_id="<script>")), history, result, title=""
+        replace(PLAN, cluster=replace(CLUSTER, cluster_id="<script>", versions={1: "<script>"})), history, result, title=""
     )
     assert TARGET.actions[2]["stop"].undo[-1] == "start node-2.invalid ${node}"
     with pytest.raises(ChaosError, match="no host name"):
@@ -127,7 +180,16 @@ def test_an_unsafe_plan_is_refused(changes, reason):
 
 @pytest.mark.parametrize(
     "words",
-    ["--local a --helm b", "--stop x", "--faults kill", "--faults fire", "--duration 9d", "--report a", "--set retention.ms=1"],
+    [
+        "--local a --helm b",
+        "--stop x",
+        "--faults kill",
+        "--faults fire",
+        "--duration 9d",
+        "--report a",
+        "--max-pause 0",
+        "--set retention.ms=1",
+    ],
 )
 def test_wrong_usage(words):
     assert CliRunner().invoke(chaos, [*words.split(), "-b", "node.invalid:9092"]).exit_code == 2

@@ -12,7 +12,7 @@ from quorumlog.cli.chaos import chaos
 from quorumlog.partitions.producers.states import ProducerStates
 from quorumlog.testing import Cluster, LocalCluster
 
-from .running import Command, wait_until
+from .running import Command, documented, wait_until
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(400)]
 
@@ -85,6 +85,22 @@ def test_no_fault_follows_one_that_went_wrong(cluster, tmp_path, start, status, 
         actual, result = command.result()
     assert actual == status and reason in result["reasons"][0]
     assert len((tmp_path / "stops").read_text().split()) == 1 and cluster.topics() == ["orders"]
+
+
+@pytest.mark.process
+def test_the_command_of_the_manual_fails(tmp_path):
+    options = documented("quorumlog chaos --compose", containing="--max-pause")
+    with LocalCluster(3) as cluster, Command(tmp_path, "--local", cluster.directory, *options) as command:
+        status, result = command.result()
+        assert (status, result["result"], result["reasons"]) == (1, "too-slow", []) and not cluster.topics()
+    fault = next(fault for fault in result["faults"] if fault["fault"] == "pause")
+    assert fault["write_pause_s"] > result["long_pauses"][0]["limit_s"]
+    assert fault["fault_s"] >= 6 and fault["recovery_s"] > 0
+    assert result["left_out"].keys() == {"kill", "stop", "isolate"}
+    assert result["node_versions"] == dict.fromkeys("123", result["version"])
+    undone_at = fault["at_s"] + fault["fault_s"]
+    leaders = {change["partition"]: change["leader"] for change in result["leaders"] if change["at_s"] < undone_at}
+    assert leaders.keys() == {None, *range(6)} and fault["nodes"][0] not in leaders.values()
 
 
 @pytest.mark.process

@@ -93,6 +93,12 @@ def test_the_calm_begins_again_after_an_outage(monkeypatch, recovered_at):
     assert course.injected[0].begin >= recovered_at + next(PLAN.faults()).calm_s
 
 
+@pytest.mark.parametrize(("duration_s", "reason"), [(5, "needs a longer --duration"), (600, "the run ended early")])
+def test_a_run_names_the_faults_that_it_has_left_out(monkeypatch, duration_s, reason):
+    course, _ = perform(monkeypatch, replace(PLAN, duration_s=duration_s), recovered_at=1000)
+    assert course.left_out == dict.fromkeys(["kill", "pause", "isolate"], "not possible with this target") | {"stop": reason}
+
+
 @pytest.mark.slow
 def test_only_the_terminal_gets_the_commands_of_the_user(monkeypatch):
     target = commands_target(CLUSTER.addresses, stop="false secret {node}", start="false secret {node}")
