@@ -15,6 +15,7 @@
 # docker-compose --profile gateway up -d    adds the HTTP gateway (127.0.0.1:19082), see docs/features/gateway.md
 # docker-compose --profile monitoring up -d    adds Prometheus (127.0.0.1:9090) and Grafana (127.0.0.1:3000), see deploy/monitoring/
 # docker-compose --env-file deploy/tiered.env --profile tiered up -d    adds SeaweedFS for tiered storage, see docs/features/tiered-storage.md
+# docker-compose run --rm -v /var/run/docker.sock:/docker.sock chaos    makes nodes fail under load, see docs/features/chaos.md
 
 x-image: &image
   image: ${QUORUMLOG_IMAGE:-quorumlog:local}
@@ -129,6 +130,17 @@ services:
     depends_on:
       certs:
         condition: service_completed_successfully
+
+  chaos: # `quorumlog chaos` on this project. It can use Docker only if the command line mounts the socket.
+    <<: *image
+    profiles: [chaos]
+    scale: 0  # only `run` starts it
+    entrypoint: ["python", "-P", "-m", "quorumlog.chaos.container"]
+    user: root  # it first changes to the owner of this directory, who gets the report
+    working_dir: /project
+    volumes: [".:/project"]
+    stop_grace_period: 2m  # to undo a fault
+    healthcheck: {disable: true}
 
   seaweedfs: # an S3 server with the bucket "logs", in this compose network only
     image: chrislusf/seaweedfs:4.18
