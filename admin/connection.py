@@ -38,6 +38,7 @@ class ConnectionProblem(Enum):
 
     LEADERLESS = "knows no leader of the quorum"
     FOREIGN = "does not speak Kafka's protocol"
+    CLOSING = "closes the connection without a response"
     SILENT = "does not answer"
     UNREADY = "runs, but does not serve clients yet"
     UNVERIFIED = "cannot verify this client now"
@@ -47,7 +48,7 @@ class ConnectionProblem(Enum):
 class NodeUnavailable(Unavailable):
     """The error that the node at one address cannot be used.
 
-    With `is_guess`, the problem was only inferred from a closed connection, so it may be transient and is retried.
+    With `is_guess`, a refusal was only inferred from a closed connection, so it may be transient and is retried.
     """
 
     was_sent = False  # the node may have received the request
@@ -56,7 +57,6 @@ class NodeUnavailable(Unavailable):
         self.address = address
         self.finding = finding
         self.detail = detail
-        self.is_guess = is_guess
         self.is_retriable = is_guess or finding is not ConnectionProblem.REFUSING
         super().__init__(f"{address} {finding.value}{f' ({detail})' if detail else ''}")
 
@@ -168,7 +168,7 @@ class Connection:
             if not isinstance(error, ConnectionError | ssl.SSLError):
                 raise
             if not self._security.uses_tls:
-                raise NodeUnavailable(self.address, ConnectionProblem.FOREIGN, _reason(error), is_guess=True) from error
+                raise NodeUnavailable(self.address, ConnectionProblem.CLOSING) from error
             # With TLS 1.3 the client learns only now that its certificate is refused.
             detail = f"it closed the connection after the TLS handshake, {_reason(error)}: it may need a client certificate"
             raise NodeUnavailable(

@@ -125,12 +125,12 @@ def _without_quorum(failures: Sequence[NodeUnavailable]) -> Contact:
     ]:
         kind = WrongLogin if any(refusal.is_wrong_login for refusal in refusals) else AdminError
         raise (Unavailable if all(refusal.is_retriable for refusal in refusals) else kind)("; ".join(map(str, refusals)))
-    if foreign := [failure for failure in failures if failure.finding is ConnectionProblem.FOREIGN]:
-        question = "is this the port for Kafka clients, and does it need TLS?"
-        if all(failure.is_guess for failure in foreign):
-            question += " Behind Docker or a proxy, the node may also be starting, or waiting for a quorum."
-        raise Unavailable(f"{details}: {question}")
-    if any(failure.finding is ConnectionProblem.UNREADY for failure in failures):
+    findings = {failure.finding for failure in failures}
+    if ConnectionProblem.FOREIGN in findings:
+        raise Unavailable(f"{details}: is this the port for Kafka clients, and does it need TLS?")
+    if ConnectionProblem.CLOSING in findings:  # Docker and proxies accept connections for a node that does not listen
+        raise Unavailable(f"{details}: is the node still starting or waiting for a quorum, or does it need TLS?")
+    if ConnectionProblem.UNREADY in findings:
         raise Unavailable(f"no node has joined a quorum: a majority of the voters must be up and reach each other. {details}")
     reasons = {failure.detail for failure in failures}
     where = ",".join(failure.address for failure in failures)

@@ -39,7 +39,7 @@ def _is_foreign(port: int, security: Security) -> bool:
         with closing(Connection(f"{HOST}:{port}", security, "quorumlog-cli", PROBE_TIMEOUT_S)) as connection:
             brokers = connection.send(BROKERS, PROBE_TIMEOUT_S).brokers
     except NodeUnavailable as error:
-        return error.finding is ConnectionProblem.FOREIGN and not error.is_guess
+        return error.finding is ConnectionProblem.FOREIGN
     except AdminError:
         return True
     return bool(brokers) and all(broker.port != DEFAULT_BASE_PORT + broker.node_id - 1 for broker in brokers)

@@ -72,7 +72,7 @@ def test_a_healthy_server_may_hide_or_lack_its_quorum(serve, responses, controll
         ([APIS], {}, "it may need credentials"),
         ([APIS, b"\0\0\0\x05\0\0\0\x02\0"], {}, "does not speak Kafka's protocol"),
         ([b"HTTP/1.1 400 Bad Request\r\n\r\n"], {}, "is this the port for Kafka clients, and does it need TLS?"),
-        ([], {}, "does not speak Kafka's protocol"),
+        ([], {}, "closes the connection without a response: is the node still starting"),
         ([b"HTTP/1.1 400 Bad Request\r\n\r\n"], {"security.protocol": "SSL"}, "no TLS connection"),
         ([APIS, {}, {"error_code": 58, "error_message": "bad"}], LOGIN, "refuses this client (bad)"),
         ([APIS, {"error_code": 33, "mechanisms": ["GSSAPI"]}], LOGIN, "it does not support PLAIN; it supports GSSAPI"),
