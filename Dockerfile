@@ -40,5 +40,6 @@ ENV PATH=/opt/quorumlog/bin:/usr/local/bin:/usr/bin \
 USER quorumlog
 VOLUME ["/var/lib/quorumlog"]
 STOPSIGNAL SIGTERM
-HEALTHCHECK --interval=5s --timeout=4s --start-period=15s --retries=3 CMD ["bash", "/opt/quorumlog/healthcheck.sh"]
+# Most of a check's CPU time goes into Docker's start of a process, so the interval decides what the check costs.
+HEALTHCHECK --interval=10s --timeout=4s --start-period=15s --retries=3 CMD ["bash", "/opt/quorumlog/healthcheck.sh"]
 CMD ["sh", "/opt/quorumlog/container.sh"]

@@ -19,7 +19,6 @@
 
 x-image: &image
   image: ${QUORUMLOG_IMAGE:-quorumlog:local}
-  build: .
 
 x-environment: &environment
   QUORUMLOG_CLUSTER_ID: ${QUORUMLOG_CLUSTER_ID:-compose}
@@ -51,6 +50,7 @@ x-http-check: &http-check >-
 services:
   certs: # makes what is missing of the CA and the certificates for mutual TLS between the nodes, then ends
     <<: *image
+    build: .  # for all services: parallel builds of one tag fail with "image already exists"
     command: ["quorumlog", "certs", "--dir", "/certs", "--cluster-id", "${QUORUMLOG_CLUSTER_ID:-compose}", "--nodes", "1,2,3"]
     healthcheck: {disable: true}
     volumes: ["certs:/certs"]
