@@ -21,7 +21,7 @@ from quorumlog.host.readiness import unready_reason
 from tests.chaos.local_target import CONTROLLER_TIMEOUT_S, KILL_TIMEOUT_S, POLL_S, SETTINGS, START_TIMEOUT_S
 from tests.chaos.targets import Ability, Disks, Links, TargetError
 from tests.cluster.leaders import metric
-from tests.compose.stack import HOST, NODES, EngineError, Stack, compose_command
+from tests.compose.stack import HOST, NODES, EngineError, Stack, build_image, compose_command
 
 PROJECT = "quorumlog-chaos"
 TAIL_LINES = 40
@@ -76,7 +76,7 @@ class ComposeTarget:
     def start(self) -> None:
         """Builds the image too, and removes what a run that was killed has left behind."""
         self._stack.down()
-        self._stack.build()
+        build_image()
         self._stack.up()
         self._started.update(NODES)
         self.wait_ready(START_TIMEOUT_S)

@@ -23,7 +23,7 @@ from pathlib import Path
 from quorumlog.local.cluster import LocalProcesses
 from quorumlog.local.layout import ReservedPorts
 from tests.chaos.command.running import Command, documented
-from tests.compose.stack import HOST, IMAGE, ROOT, Stack, compose_command, run
+from tests.compose.stack import HOST, IMAGE, ROOT, Stack, build_image, compose_command, run
 from tests.kubernetes.namespace import Installed, Namespace
 from tests.upgrade.released import RELEASES, Program, install
 
@@ -62,7 +62,7 @@ class Proof:
         if image := os.environ.get("QUORUMLOG_IMAGE"):
             run(["docker", "tag", image, IMAGE], timeout_s=STEP_S)
         else:
-            stack.build()
+            build_image()
         try:
             stack.up()
             with self._chaos("--compose", project, "--duration", self._seconds) as command:

@@ -2,7 +2,6 @@
 
 import argparse
 import shlex
-import time
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
@@ -13,22 +12,14 @@ from tests.cluster.leaders import busiest_leader, in_sync_of
 from tests.compose.console import judge_console
 from tests.compose.development import judge_development
 from tests.compose.gateway import judge_gateway
+from tests.compose.health_check import print_health_check_cost
 from tests.compose.image import judge_image
 from tests.compose.ledger import PARTITIONS, BrokenPromiseError, Ledger
 from tests.compose.secured import OTHER_HOST, OVERRIDES, judge_moved, judge_secured
-from tests.compose.stack import NODES, EngineError, Stack, compose_command
+from tests.compose.stack import NODES, EngineError, Stack, build_image, compose_command, step
 from tests.events import create_topic
 
 TOPIC = "orders"
-
-
-@contextmanager
-def step(title: str) -> Iterator[None]:
-    """Says what is being done and how long it took."""
-    print(f"- {title} ...", flush=True)
-    started = time.monotonic()
-    yield
-    print(f"  done in {time.monotonic() - started:.1f} s", flush=True)
 
 
 @tenacity.retry(
@@ -86,6 +77,11 @@ def judge(stack: Stack) -> None:
     with step("start three containers and wait until they are healthy"):
         stack.up()
         stack.wait_until_healthy()
+    with step("measure the health check"):
+        print_health_check_cost(stack)
+    with step("run commands without options in each container"):
+        for node, command in zip(NODES, ("cluster health --wait 60", "schema list", "support-bundle cluster.zip"), strict=True):
+            stack.execute(node, "quorumlog", *command.split())
     ledger = Ledger(stack.bootstrap_servers, TOPIC)
     with step("create a topic and produce 2,000 records from the host"):
         create_topic(stack.bootstrap_servers, TOPIC, partitions=PARTITIONS)
@@ -134,7 +130,7 @@ def main() -> None:
     except EngineError as error:
         raise SystemExit(f"NOT RUN: {error}") from error
     with step("build the image"):
-        stack.build()
+        build_image()
     with step("check its size, its libraries, and the health of a cluster in memory"):
         judge_image()
     with step("run an application beside the image for development, behind a proxy"):

@@ -4,7 +4,9 @@ import json
 import os
 import shutil
 import subprocess
-from collections.abc import Iterable, Sequence
+import time
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
@@ -64,6 +66,21 @@ def run(command: Sequence[str], timeout_s: float, environment: dict[str, str] | 
     return done.stdout
 
 
+@contextmanager
+def step(title: str) -> Iterator[None]:
+    """Print what the block does, and how long it took."""
+    print(f"- {title} ...", flush=True)
+    started = time.monotonic()
+    yield
+    print(f"  done in {time.monotonic() - started:.1f} s", flush=True)
+
+
+def build_image() -> None:
+    base_image = os.environ.get("BASE_IMAGE")
+    argument = ["--build-arg", f"BASE_IMAGE={base_image}"] if base_image else []
+    run(["docker", "build", "--network", "host", "--tag", IMAGE, *argument, "."], timeout_s=300)
+
+
 class Stack:
     """Three containers and their volumes, from up() to down(); whoever called up() calls down(). They raise EngineError."""
 
@@ -98,11 +115,6 @@ class Stack:
         return f"http://{run(['docker', 'port', self._find('gateway'), '19082'], timeout_s=30).split()[0]}/"
 
     # All containers
-
-    def build(self) -> None:
-        base_image = os.environ.get("BASE_IMAGE")
-        argument = ["--build-arg", f"BASE_IMAGE={base_image}"] if base_image else []
-        run(["docker", "build", "--network", "host", "--tag", IMAGE, *argument, "."], timeout_s=300)
 
     def up(self) -> None:
         self._run_compose("up", "--detach", "--no-build", timeout_s=120)

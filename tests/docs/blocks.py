@@ -6,8 +6,9 @@ import shlex
 import signal
 import subprocess
 import sys
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
+from dataclasses import dataclass
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -21,14 +22,23 @@ SEPARATOR = "=== next block ==="
 TIMEOUT_S = 240
 
 
+@dataclass(frozen=True)
+class Shell:
+    """How the commands of a page run: the words before `bash`, the descriptor of the standard input, and the time limit."""
+
+    launcher: Sequence[str] = ()
+    stdin: int | None = None
+    timeout_s: float = TIMEOUT_S
+
+
 def blocks(page: str, language: str) -> list[str]:
     return [code for found, code in BLOCK.findall((ROOT / page).read_text(encoding="utf-8")) if found == language]
 
 
-def follow(text: str, directory: Path, environment: Mapping[str, str]) -> None:
+def follow(text: str, directory: Path, environment: Mapping[str, str], shell: Shell | None = None) -> None:
     """Save the files of a page, and run its commands in one shell. Raises AssertionError if one fails or prints another text."""
     script, expected = _script_of(text)
-    outputs = _run(script, directory, environment).split(f"{SEPARATOR}\n")[1:]
+    outputs = _run(script, directory, environment, shell or Shell()).split(f"{SEPARATOR}\n")[1:]
     for shown, output in zip(expected, outputs, strict=True):
         pattern = ".*".join(re.escape(part.strip()) for part in shown.split("..."))
         assert re.fullmatch(pattern, output.strip(), re.DOTALL), f"the page shows\n{shown}\nbut the commands print\n{output}"
@@ -51,16 +61,19 @@ def _script_of(text: str) -> tuple[str, list[str]]:
     return "\n".join(script), expected
 
 
-def _run(script: str, directory: Path, environment: Mapping[str, str]) -> str:
+def _run(script: str, directory: Path, environment: Mapping[str, str], shell: Shell) -> str:
     """The standard output. What the script has left in the background is killed."""
     inherited = {name: value for name, value in os.environ.items() if not name.startswith(("QUORUMLOG_", "PYTEST_"))}
     known = inherited | {"PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}", **environment}
-    command, output = ["bash", "-euxo", "pipefail", "-c", script], directory / "output.txt"
-    with output.open("w") as file, subprocess.Popen(command, cwd=directory, env=known, stdout=file, process_group=0) as shell:
+    command, output = [*shell.launcher, "bash", "-euxo", "pipefail", "-c", script], directory / "output.txt"
+    with (
+        output.open("w") as file,
+        subprocess.Popen(command, cwd=directory, env=known, stdin=shell.stdin, stdout=file, process_group=0) as process,
+    ):
         try:
-            status = shell.wait(TIMEOUT_S)
+            status = process.wait(shell.timeout_s)
         finally:
             with suppress(ProcessLookupError):
-                os.killpg(shell.pid, signal.SIGKILL)
+                os.killpg(process.pid, signal.SIGKILL)
     assert status == 0, f"a command ended with status {status}; the standard error names it. Output:\n{output.read_text()}"
     return output.read_text()

@@ -153,6 +153,8 @@ NEEDS: Mapping[str, Need] = {
     "azurite": Npm("azurite-blob", "azurite", "3.37.0"),
     "cc": Debian({"cc": "gcc", "/usr/include/stdio.h": "libc6-dev"}),
     "chromium": Debian({"chromium": "chromium"}),
+    "compose-v1": Debian({"/usr/bin/docker-compose": "docker-compose"}),
+    "compose-v2": CondaForge("docker-compose", "docker-compose=2", overrides=True),
     "deployment": Debian({"kubectl": "kubernetes-client", "systemd-analyze": "systemd", "openssl": "openssl"}),
     "disks": Debian({"mkfs.ext4": "e2fsprogs"}),
     "docker": ContainerEngine(),
@@ -178,6 +180,7 @@ NEEDS: Mapping[str, Need] = {
     "seaweedfs": CondaForge("weed", "seaweedfs"),
     "shell": Debian({"curl": "curl", "jq": "jq"}),
     "uv": CondaForge("uv", "uv"),
+    "venv": Debian({"/usr/lib/python3*/ensurepip": "python3-venv"}),
     "wine": Debian({"wine": "wine", "/usr/lib/wine/wine64": "wine64", "ld": "binutils"}),
 }
 
