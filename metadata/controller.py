@@ -11,17 +11,22 @@ from typing import assert_never
 from uuid import UUID
 
 from quorumlog.host.ports import NEVER
+from quorumlog.wire.errors import NOT_REPEATED
 from quorumlog.wire.ids import NodeId
 
 from . import brokers, elections, mirrors, remote_logs, topics
 from .access import acls, credentials, quotas, tokens
 from .access.requests import AlterCredentials, AlterQuotas, CreateAcls, DeleteAcls, DeleteTokens, PutToken
+from .codec import decode_reply, encode_reply
 from .configs import alter
 from .configs.maintenance import decommissioned_nodes
 from .draft import ControllerConfig, ControllerResult, Draft
 from .features.conflicts import Known
 from .image import Image
+from .levels import RECEIPTS
 from .probations import Probations, excluded_nodes
+from .receipts import REPLY_BYTES_MAX, Origin, ReceiptRecord
+from .recent_changes import TOO_OLD, StaleRequest
 from .replicas import evacuation, handovers, isr, reassignment
 from .replicas.balancing import Balancer
 from .replicas.requests import DescribeBalance, ReportLoads
@@ -81,8 +86,19 @@ class Controller:
         self._balance_at = now
         self._rebalance_at = now + config.leader_rebalance_interval_s if config.leader_rebalance_interval_s else NEVER
 
-    def decide(self, request: Request, now: float, known: Known | None = None) -> ControllerResult:
-        """Decide on a request, and return the records to log and the reply.
+    def earlier_reply(self, origin: Origin) -> Reply | None:
+        """Return the reply to a request that has a receipt, or None. Raises StaleRequest if the receipt may have been dropped."""
+        receipt = self.image.receipts.find(origin)
+        if receipt is None:
+            if origin.seen_index < self.image.receipts.complete_from:
+                raise StaleRequest(TOO_OLD)
+            return None
+        if not receipt.reply:
+            raise StaleRequest(f"the result of the request was too large to keep; {NOT_REPEATED}")
+        return decode_reply(receipt.reply)
+
+    def decide(self, request: Request, now: float, known: Known | None = None, origin: Origin | None = None) -> ControllerResult:
+        """Decide on a request, and return the records to log and the reply. With `origin`, a change gets a receipt.
 
         Raises ClusterError to refuse the request as a whole, and StateNeeded. The image is unchanged in both cases.
         """
@@ -98,6 +114,10 @@ class Controller:
             self._sweep.decide_part(draft)  # all that is left: an older version would not complete it
         if self._exclude_at == NEVER and excluded_nodes(draft.image):
             self._exclude_at = now
+        if origin is not None and draft.records and min(self.image.level, draft.image.level) >= RECEIPTS:
+            encoded = encode_reply(reply)
+            kept = encoded if len(encoded) <= REPLY_BYTES_MAX else b""
+            draft.add(ReceiptRecord(origin.node_id, origin.request_id, origin.seen_index, kept))
         return self._take(draft, reply)
 
     def on_process_gone(self, node_id: NodeId, now: float) -> ControllerResult:

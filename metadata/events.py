@@ -25,6 +25,7 @@ from .configs.maintenance import DECOMMISSIONED_NODES, NODE_LISTS, decommissione
 from .configs.topic import TOPIC_SETTINGS
 from .image import NO_LEADER, Image, PartitionState
 from .levels import FEATURE
+from .receipts import ReceiptRecord, Receipts
 from .records import (
     BrokerChange,
     BrokerRecord,
@@ -50,7 +51,7 @@ RECORDS_KEPT_MAX = 5_000
 RECORDS_PER_ENTRY_MAX = 200  # that become events of their own
 EVENTS_PER_PAGE = 200
 OF_ACCESS = (AclRecord, CredentialRecord, QuotaRecord, TokenRecord)  # the audit log has these
-NO_EVENTS = (ProducerIds, BucketRecord, RemoteRecord, MirroredRecord, LineageRecord, CopiedRecord, *OF_ACCESS)
+NO_EVENTS = (ProducerIds, BucketRecord, RemoteRecord, MirroredRecord, LineageRecord, CopiedRecord, ReceiptRecord, *OF_ACCESS)
 NO_ACCESS = AccessImage()
 SHOWN_KEYS = BROKER_SETTINGS.keys() | TOPIC_SETTINGS.keys() | GROUP_SETTINGS.keys()
 
@@ -138,8 +139,8 @@ class EventHistory:
 
 
 def _without_access(image: Image) -> Image:
-    """Return the image without its access data, so that the history keeps no deleted tokens and users in memory."""
-    return replace(image, access=NO_ACCESS)
+    """Return the image without access data and receipts, so that the history keeps no deleted tokens, users and replies."""
+    return replace(image, access=NO_ACCESS, receipts=Receipts())
 
 
 def _size(entry: HistoryEntry) -> int:

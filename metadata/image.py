@@ -14,6 +14,7 @@ from quorumlog.wire.lineage import Fork
 from .access.entries import AccessImage
 from .levels import FIRST
 from .persistent import PersistentMap
+from .receipts import Receipts
 
 NO_LEADER = -1
 FIRST_BROKER_EPOCH = 1  # of the first registration in a new cluster
@@ -255,6 +256,7 @@ class Image:
     lineages: PersistentMap[str, tuple[Fork, ...]] = field(default_factory=PersistentMap)  # by topic, oldest first
     # The name of the mirror that has created an ACL, a tenant or the like, by a key that identifies the item.
     copied: PersistentMap[str, str] = field(default_factory=PersistentMap)
+    receipts: Receipts = field(default_factory=Receipts, repr=False)
 
     def mirror_of(self, topic: str, partition: int) -> str | None:
         """Return the name of the mirror that alone may append to this partition, or None if it is not mirrored."""

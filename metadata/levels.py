@@ -47,5 +47,6 @@ WORKERS = 5  # an acknowledgment can have the delay of its retry, and a reason t
 GROUP_INTERVALS = 5  # consumer groups and streams groups can have an assignment interval among their settings
 REQUEST_IDS = 5  # the controller recognizes a request that a node repeats
 STREAMS_PROTOCOL = 5  # `__consumer_offsets` has the records of streams groups, and groups have their settings
-SUPPORTED = Levels(FIRST, UNCLEAN_EPOCHS)
+RECEIPTS = 6  # of version 0.6: the metadata has receipts of requests, and a request names the metadata that it refers to
+SUPPORTED = Levels(FIRST, RECEIPTS)
 OF_UNSTATED = Levels(FIRST, FIRST)  # assumed for a node that reports no levels

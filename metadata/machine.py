@@ -19,6 +19,7 @@ from .dataclass_protobuf import parse
 from .image import FIRST_BROKER_EPOCH, Image
 from .levels import DISASTER_RECOVERY, INCARNATIONS, PSEUDONYMS, SUPPORTED, Levels
 from .persistent import PersistentMap
+from .receipts import Receipts
 from .records import (
     BrokerRecord,
     BucketRecord,
@@ -122,7 +123,7 @@ def _pieces_of(image: Image) -> Iterator[bytes]:
     for record in records_that_make(image):
         yield _piece(records=record_messages([record]))
     yield _piece(time_ms=image.time_ms, notes_from=image.notes_from, pseudonym_key=image.pseudonym_key)
-    yield _piece(incarnation=image.incarnation)
+    yield _piece(incarnation=image.incarnation, receipts_complete_from=image.receipts.complete_from)
 
 
 def _piece(**fields: Any) -> bytes:
@@ -138,7 +139,8 @@ def load_image(data: bytes, supported: Levels = SUPPORTED) -> Image:
         records = records_of(snapshot.records)
     except ValueError as error:
         raise CorruptRecord(f"metadata snapshot of {len(data)} bytes: {error}") from error
-    image = replay_all(Image(cluster_id=snapshot.cluster_id, level=snapshot.format), records, snapshot.index)
+    receipts = Receipts(complete_from=snapshot.receipts_complete_from)
+    image = replay_all(Image(cluster_id=snapshot.cluster_id, level=snapshot.format, receipts=receipts), records, snapshot.index)
     return replace(
         image,
         next_broker_epoch=snapshot.next_broker_epoch,
@@ -186,6 +188,7 @@ def records_that_make(image: Image) -> Iterator[Record]:
         yield BucketRecord(image.bucket)
     if image.next_producer_id:
         yield ProducerIds(image.next_producer_id, NOBODY)
+    yield from image.receipts.kept
 
 
 def _configs_that_make(kind: ResourceKind, name: str, configs: PersistentMap[str, PersistentMap[str, str]]) -> Iterator[Record]:

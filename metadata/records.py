@@ -12,6 +12,7 @@ from quorumlog.wire.values import Value
 
 from .access.records import AclRecord, CredentialRecord, QuotaRecord, TokenRecord
 from .image import Bucket, Endpoint, Evidence, Listener, Mirrored, PartitionState, RemoteLog, TornTail
+from .receipts import ReceiptRecord
 
 
 class CorruptRecord(Exception):
@@ -195,4 +196,5 @@ Record = (
     | MirroredRecord
     | LineageRecord
     | CopiedRecord
+    | ReceiptRecord
 )

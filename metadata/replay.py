@@ -18,8 +18,9 @@ from .access.records import AclRecord, CredentialRecord, QuotaRecord, TokenRecor
 from .features.mirror import STANDBY_SETTINGS
 from .features.tiering import TIERS
 from .image import NO_LEADER, Broker, Image, PartitionState, RemoteLog, Topic
-from .levels import DISASTER_RECOVERY, FIRST, HOSTS, INCARNATIONS, PROBATIONS, STANDBYS, UNCLEAN_EPOCHS
+from .levels import DISASTER_RECOVERY, FIRST, HOSTS, INCARNATIONS, PROBATIONS, RECEIPTS, STANDBYS, UNCLEAN_EPOCHS
 from .persistent import PersistentMap
+from .receipts import ReceiptRecord, Receipts
 from .records import (
     BrokerChange,
     BrokerRecord,
@@ -98,6 +99,8 @@ def replay(image: Image, record: Record) -> Image:
             return _with(image, lineages=image.lineages.put(_topic(image, topic_id).name, forks or None))
         case CopiedRecord(key=key, mirror=mirror):
             return _with(image, copied=image.copied.put(key, mirror))
+        case ReceiptRecord():
+            return _with(image, receipts=image.receipts.with_receipt(record))
         case AclRecord() | CredentialRecord() | QuotaRecord() | TokenRecord():
             return replace(image, access=replay_access(image.access, record))
         case _:
@@ -165,6 +168,8 @@ def _with_level(image: Image, level: int) -> Image:
             notes_from=0,
             pseudonym_key=b"",
         )
+    if level < RECEIPTS:
+        image = replace(image, receipts=Receipts())
     if level < INCARNATIONS:
         image = replace(image, incarnation="")
     if level < STANDBYS <= image.level:

@@ -426,8 +426,20 @@ class CopiedRecord(_message.Message):
     mirror: str
     def __init__(self, key: _Optional[str] = ..., mirror: _Optional[str] = ...) -> None: ...
 
+class ReceiptRecord(_message.Message):
+    __slots__ = ("node_id", "request_id", "seen_index", "reply")
+    NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
+    SEEN_INDEX_FIELD_NUMBER: _ClassVar[int]
+    REPLY_FIELD_NUMBER: _ClassVar[int]
+    node_id: int
+    request_id: int
+    seen_index: int
+    reply: bytes
+    def __init__(self, node_id: _Optional[int] = ..., request_id: _Optional[int] = ..., seen_index: _Optional[int] = ..., reply: _Optional[bytes] = ...) -> None: ...
+
 class Record(_message.Message):
-    __slots__ = ("broker_record", "broker_change", "unregister_broker", "topic_record", "remove_topic", "partition_record", "partition_change", "config_record", "producer_ids", "acl_record", "credential_record", "quota_record", "token_record", "level_record", "probation_record", "bucket_record", "remote_record", "mirrored_record", "lineage_record", "copied_record")
+    __slots__ = ("broker_record", "broker_change", "unregister_broker", "topic_record", "remove_topic", "partition_record", "partition_change", "config_record", "producer_ids", "acl_record", "credential_record", "quota_record", "token_record", "level_record", "probation_record", "bucket_record", "remote_record", "mirrored_record", "lineage_record", "copied_record", "receipt_record")
     BROKER_RECORD_FIELD_NUMBER: _ClassVar[int]
     BROKER_CHANGE_FIELD_NUMBER: _ClassVar[int]
     UNREGISTER_BROKER_FIELD_NUMBER: _ClassVar[int]
@@ -448,6 +460,7 @@ class Record(_message.Message):
     MIRRORED_RECORD_FIELD_NUMBER: _ClassVar[int]
     LINEAGE_RECORD_FIELD_NUMBER: _ClassVar[int]
     COPIED_RECORD_FIELD_NUMBER: _ClassVar[int]
+    RECEIPT_RECORD_FIELD_NUMBER: _ClassVar[int]
     broker_record: BrokerRecord
     broker_change: BrokerChange
     unregister_broker: UnregisterBroker
@@ -468,7 +481,8 @@ class Record(_message.Message):
     mirrored_record: MirroredRecord
     lineage_record: LineageRecord
     copied_record: CopiedRecord
-    def __init__(self, broker_record: _Optional[_Union[BrokerRecord, _Mapping]] = ..., broker_change: _Optional[_Union[BrokerChange, _Mapping]] = ..., unregister_broker: _Optional[_Union[UnregisterBroker, _Mapping]] = ..., topic_record: _Optional[_Union[TopicRecord, _Mapping]] = ..., remove_topic: _Optional[_Union[RemoveTopic, _Mapping]] = ..., partition_record: _Optional[_Union[PartitionRecord, _Mapping]] = ..., partition_change: _Optional[_Union[PartitionChange, _Mapping]] = ..., config_record: _Optional[_Union[ConfigRecord, _Mapping]] = ..., producer_ids: _Optional[_Union[ProducerIds, _Mapping]] = ..., acl_record: _Optional[_Union[AclRecord, _Mapping]] = ..., credential_record: _Optional[_Union[CredentialRecord, _Mapping]] = ..., quota_record: _Optional[_Union[QuotaRecord, _Mapping]] = ..., token_record: _Optional[_Union[TokenRecord, _Mapping]] = ..., level_record: _Optional[_Union[LevelRecord, _Mapping]] = ..., probation_record: _Optional[_Union[ProbationRecord, _Mapping]] = ..., bucket_record: _Optional[_Union[BucketRecord, _Mapping]] = ..., remote_record: _Optional[_Union[RemoteRecord, _Mapping]] = ..., mirrored_record: _Optional[_Union[MirroredRecord, _Mapping]] = ..., lineage_record: _Optional[_Union[LineageRecord, _Mapping]] = ..., copied_record: _Optional[_Union[CopiedRecord, _Mapping]] = ...) -> None: ...
+    receipt_record: ReceiptRecord
+    def __init__(self, broker_record: _Optional[_Union[BrokerRecord, _Mapping]] = ..., broker_change: _Optional[_Union[BrokerChange, _Mapping]] = ..., unregister_broker: _Optional[_Union[UnregisterBroker, _Mapping]] = ..., topic_record: _Optional[_Union[TopicRecord, _Mapping]] = ..., remove_topic: _Optional[_Union[RemoveTopic, _Mapping]] = ..., partition_record: _Optional[_Union[PartitionRecord, _Mapping]] = ..., partition_change: _Optional[_Union[PartitionChange, _Mapping]] = ..., config_record: _Optional[_Union[ConfigRecord, _Mapping]] = ..., producer_ids: _Optional[_Union[ProducerIds, _Mapping]] = ..., acl_record: _Optional[_Union[AclRecord, _Mapping]] = ..., credential_record: _Optional[_Union[CredentialRecord, _Mapping]] = ..., quota_record: _Optional[_Union[QuotaRecord, _Mapping]] = ..., token_record: _Optional[_Union[TokenRecord, _Mapping]] = ..., level_record: _Optional[_Union[LevelRecord, _Mapping]] = ..., probation_record: _Optional[_Union[ProbationRecord, _Mapping]] = ..., bucket_record: _Optional[_Union[BucketRecord, _Mapping]] = ..., remote_record: _Optional[_Union[RemoteRecord, _Mapping]] = ..., mirrored_record: _Optional[_Union[MirroredRecord, _Mapping]] = ..., lineage_record: _Optional[_Union[LineageRecord, _Mapping]] = ..., copied_record: _Optional[_Union[CopiedRecord, _Mapping]] = ..., receipt_record: _Optional[_Union[ReceiptRecord, _Mapping]] = ...) -> None: ...
 
 class Batch(_message.Message):
     __slots__ = ("records", "time_ms")
@@ -479,7 +493,7 @@ class Batch(_message.Message):
     def __init__(self, records: _Optional[_Iterable[_Union[Record, _Mapping]]] = ..., time_ms: _Optional[int] = ...) -> None: ...
 
 class Snapshot(_message.Message):
-    __slots__ = ("format", "cluster_id", "index", "next_broker_epoch", "records", "time_ms", "notes_from", "pseudonym_key", "incarnation")
+    __slots__ = ("format", "cluster_id", "index", "next_broker_epoch", "records", "time_ms", "notes_from", "pseudonym_key", "incarnation", "receipts_complete_from")
     FORMAT_FIELD_NUMBER: _ClassVar[int]
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     INDEX_FIELD_NUMBER: _ClassVar[int]
@@ -489,6 +503,7 @@ class Snapshot(_message.Message):
     NOTES_FROM_FIELD_NUMBER: _ClassVar[int]
     PSEUDONYM_KEY_FIELD_NUMBER: _ClassVar[int]
     INCARNATION_FIELD_NUMBER: _ClassVar[int]
+    RECEIPTS_COMPLETE_FROM_FIELD_NUMBER: _ClassVar[int]
     format: int
     cluster_id: str
     index: int
@@ -498,4 +513,5 @@ class Snapshot(_message.Message):
     notes_from: int
     pseudonym_key: bytes
     incarnation: str
-    def __init__(self, format: _Optional[int] = ..., cluster_id: _Optional[str] = ..., index: _Optional[int] = ..., next_broker_epoch: _Optional[int] = ..., records: _Optional[_Iterable[_Union[Record, _Mapping]]] = ..., time_ms: _Optional[int] = ..., notes_from: _Optional[int] = ..., pseudonym_key: _Optional[bytes] = ..., incarnation: _Optional[str] = ...) -> None: ...
+    receipts_complete_from: int
+    def __init__(self, format: _Optional[int] = ..., cluster_id: _Optional[str] = ..., index: _Optional[int] = ..., next_broker_epoch: _Optional[int] = ..., records: _Optional[_Iterable[_Union[Record, _Mapping]]] = ..., time_ms: _Optional[int] = ..., notes_from: _Optional[int] = ..., pseudonym_key: _Optional[bytes] = ..., incarnation: _Optional[str] = ..., receipts_complete_from: _Optional[int] = ...) -> None: ...

@@ -140,7 +140,7 @@ class QuorumState(_message.Message):
     def __init__(self, leader: _Optional[int] = ..., term: _Optional[int] = ..., commit_index: _Optional[int] = ..., members: _Optional[_Iterable[_Union[QuorumState.Member, _Mapping]]] = ...) -> None: ...
 
 class VoterChange(_message.Message):
-    __slots__ = ("kind", "node_id", "timeout_ms", "storage_id", "address")
+    __slots__ = ("kind", "node_id", "timeout_ms", "storage_id", "address", "seen_index")
     class Kind(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
         __slots__ = ()
         NO_KIND: _ClassVar[VoterChange.Kind]
@@ -156,12 +156,14 @@ class VoterChange(_message.Message):
     TIMEOUT_MS_FIELD_NUMBER: _ClassVar[int]
     STORAGE_ID_FIELD_NUMBER: _ClassVar[int]
     ADDRESS_FIELD_NUMBER: _ClassVar[int]
+    SEEN_INDEX_FIELD_NUMBER: _ClassVar[int]
     kind: VoterChange.Kind
     node_id: int
     timeout_ms: int
     storage_id: str
     address: str
-    def __init__(self, kind: _Optional[_Union[VoterChange.Kind, str]] = ..., node_id: _Optional[int] = ..., timeout_ms: _Optional[int] = ..., storage_id: _Optional[str] = ..., address: _Optional[str] = ...) -> None: ...
+    seen_index: int
+    def __init__(self, kind: _Optional[_Union[VoterChange.Kind, str]] = ..., node_id: _Optional[int] = ..., timeout_ms: _Optional[int] = ..., storage_id: _Optional[str] = ..., address: _Optional[str] = ..., seen_index: _Optional[int] = ...) -> None: ...
 
 class VoterChangeOutcome(_message.Message):
     __slots__ = ("outcome", "reason")

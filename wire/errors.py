@@ -6,7 +6,10 @@ exception is a bug, and the dispatcher reports it as one.
 
 from .codes import ErrorCode
 
-__all__ = ["ClusterError", "ErrorCode"]
+__all__ = ["NOT_REPEATED", "ClusterError", "ErrorCode"]
+
+# Ends the message of a REQUEST_TIMED_OUT after which a retry could do harm. Kafka has no error code for that.
+NOT_REPEATED = "it is not repeated, and may have taken effect before"
 
 
 class ClusterError(Exception):

@@ -122,7 +122,7 @@ NODES = StateKind(
     name="nodes, replica assignments, and the level",
     stored_in=(
         *("BrokerRecord", "BrokerChange", "UnregisterBroker", "ProbationRecord"),
-        *("PartitionRecord", "PartitionChange", "LevelRecord"),
+        *("PartitionRecord", "PartitionChange", "LevelRecord", "ReceiptRecord"),
     ),
     needs=(),
     mirror=OWN,

@@ -30,9 +30,12 @@ from quorumlog.host.shield import shielded
 from quorumlog.metadata.access.requests import AlterCredentials
 from quorumlog.metadata.codec import encode_records
 from quorumlog.metadata.controller import Controller, ControllerConfig, ControllerResult
-from quorumlog.metadata.features.conflicts import StateNeeded
+from quorumlog.metadata.features.conflicts import Known, StateNeeded
+from quorumlog.metadata.receipts import Origin
+from quorumlog.metadata.recent_changes import StaleRequest
 from quorumlog.metadata.records import BrokerChange
-from quorumlog.metadata.requests import BrokerHeartbeat, Request
+from quorumlog.metadata.requests import BrokerHeartbeat, Done, Request
+from quorumlog.metadata.subjects import Touch, touched_by_records, touched_by_request
 from quorumlog.raft.driver import QuorumDriver
 from quorumlog.raft.ports import ProposeOutcome
 from quorumlog.wire.errors import ClusterError, ErrorCode
@@ -81,7 +84,8 @@ class ActiveController:
         self._term: Term | None = None  # in which this node leads the quorum; None if it does not
         # Holds the speculative image. None while inactive, and after a failure until all proposals have ended.
         self._controller: Controller | None = None
-        self._in_flight: dict[asyncio.Future[int], None] = {}  # proposals without an outcome; each resolves to its log index
+        # Proposals without an outcome, with what their requests change. Each resolves to its log index.
+        self._in_flight: dict[asyncio.Future[int], frozenset[Touch]] = {}
         self._last: asyncio.Future[int] | None = None  # the newest of them; later replies wait for it
         self._sweep_proposal: asyncio.Future[int] | None = None  # the proposal of the newest part of a large failover
         self._timer: asyncio.TimerHandle | None = None
@@ -107,19 +111,38 @@ class ActiveController:
         self._term = None
         self._drop()
 
-    async def submit(self, request: Request) -> CommittedReply:
+    async def submit(self, request: Request, origin: Origin | None = None) -> CommittedReply:
         """Decide on the request, wait until the decision is committed, and return the answer.
 
-        Raises ClusterError, including NOT_CONTROLLER.
+        Raises ClusterError, including NOT_CONTROLLER, and for a request with an `origin` StaleRequest.
         """
         features_by_topic: dict[str, set[str] | ClusterError] = {}
         while True:
+            controller = self._require_controller()
+            before = controller.image
             try:
-                decision = self._require_controller().decide(request, self._clock.now(), features_by_topic)
+                decision = self._decide_once(controller, request, origin, features_by_topic)
             except StateNeeded as needed:
                 features_by_topic |= await self._states.read(needed.topics)
+            except StaleRequest as stale:
+                stale.index = (await self._commit(ControllerResult((), Done()))).index
+                raise
             else:
-                return await self._commit(decision, is_urgent=not self._note_heartbeat(request))
+                touches = frozenset(touched_by_records(before, controller.image, decision.records))
+                return await self._commit(decision, touches, is_urgent=not self._note_heartbeat(request))
+
+    def _decide_once(self, controller: Controller, request: Request, origin: Origin | None, known: Known) -> ControllerResult:
+        """Return the earlier reply if the request has taken effect, and otherwise decide on it. Raises StaleRequest."""
+        if origin is not None:
+            if (reply := controller.earlier_reply(origin)) is not None:
+                return ControllerResult((), reply)
+            self._cluster.changes.check(
+                touched_by_request(request) or (),
+                origin.seen_index,
+                may_overwrite=origin.may_overwrite,
+                uncommitted=self._in_flight.values(),
+            )
+        return controller.decide(request, self._clock.now(), known, origin)
 
     async def on_process_gone(self, node_id: NodeId) -> None:
         """Fence a broker whose process has ended, and elect new leaders for its partitions."""
@@ -164,12 +187,14 @@ class ActiveController:
         self._heartbeat_at[node_id] = now
         return is_punctual and not request.want_shutdown and self._cluster.image.is_live(node_id)
 
-    async def _commit(self, decision: ControllerResult, *, is_urgent: bool = True) -> CommittedReply:
+    async def _commit(
+        self, decision: ControllerResult, touches: frozenset[Touch] = frozenset(), *, is_urgent: bool = True
+    ) -> CommittedReply:
         """Propose the decision's records, and return its answer when they and all earlier decisions are committed."""
         if decision.records:
             command = self._command(decision)
             self._check_size(command)
-            self._last = self._propose(command)
+            self._last = self._propose(command, touches)
         last_proposal = self._last
         if not decision.records:
             # Without a commit, nothing proves that this node still leads. After a pause it would confirm sessions that
@@ -208,14 +233,14 @@ class ActiveController:
         if not await confirmed:
             raise ClusterError(ErrorCode.not_controller, "the quorum did not confirm that this node still leads it")
 
-    def _propose(self, command: bytes) -> asyncio.Future[int]:
+    def _propose(self, command: bytes, touches: frozenset[Touch] = frozenset()) -> asyncio.Future[int]:
         """Propose a command to the quorum, and return a future for its log index.
 
         If it fails, the speculative image is dropped.
         """
         assert self._term is not None
         committed: asyncio.Future[int] = asyncio.get_running_loop().create_future()
-        self._in_flight[committed] = None
+        self._in_flight[committed] = touches
 
         def done(outcome: ProposeOutcome, index: int) -> None:
             self._in_flight.pop(committed, None)

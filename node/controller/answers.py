@@ -2,6 +2,8 @@
 
 from quorumlog.host.ports import PeerGone
 from quorumlog.metadata.codec import decode_reply, encode_reply
+from quorumlog.metadata.receipts import Origin
+from quorumlog.metadata.recent_changes import StaleRequest
 from quorumlog.metadata.records import CorruptRecord
 from quorumlog.metadata.requests import Reply
 from quorumlog.proto import peers_pb2 as pb
@@ -41,6 +43,18 @@ def request_id_of(request: bytes) -> int:
     return ControllerRequest.FromString(request).request_id
 
 
+def with_origin(request: bytes, origin: Origin) -> bytes:
+    """Add its origin to an encoded request. It needs level 6."""
+    fields = ControllerRequest(request_id=origin.request_id, seen_index=origin.seen_index, may_overwrite=origin.may_overwrite)
+    return request + fields.SerializeToString()
+
+
+def origin_of(source: NodeId, request: bytes) -> Origin | None:
+    """Return the origin of a valid encoded request of the node `source`, or None if it has none."""
+    fields = ControllerRequest.FromString(request)
+    return Origin(source, fields.request_id, fields.seen_index, fields.may_overwrite) if fields.HasField("seen_index") else None
+
+
 def encode_answer(answer: CommittedReply) -> bytes:
     return pb.ControllerAnswer(
         reply=ControllerReply.FromString(encode_reply(answer.reply)), index=answer.index
@@ -49,6 +63,10 @@ def encode_answer(answer: CommittedReply) -> bytes:
 
 def encode_refusal(code: ErrorCode, message: str) -> bytes:
     return pb.ControllerAnswer(refusal=pb.Refusal(error_code=code, message=message)).SerializeToString()
+
+
+def encode_stale(stale: StaleRequest) -> bytes:
+    return encode_refusal(stale.code, stale.message) + pb.ControllerAnswer(index=stale.index).SerializeToString()
 
 
 def encode_not_controller(leader: NodeId | None) -> bytes:
@@ -66,6 +84,8 @@ def read_answer(data: bytes) -> CommittedReply:
         raise NotController(answer.other_controller)
     try:
         if answer.HasField("refusal"):
+            if answer.index:
+                raise StaleRequest(answer.refusal.message, answer.index)
             raise ClusterError(ErrorCode(answer.refusal.error_code), answer.refusal.message)
         return CommittedReply(decode_reply(answer.reply.SerializeToString()), answer.index)
     except (ValueError, CorruptRecord) as error:

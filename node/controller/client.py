@@ -8,26 +8,32 @@ from uuid import UUID
 
 from quorumlog.host.ports import PeerGone, Peers
 from quorumlog.metadata.codec import encode_request
-from quorumlog.metadata.levels import REQUEST_IDS
-from quorumlog.metadata.requests import Reply, Request
+from quorumlog.metadata.levels import RECEIPTS, REQUEST_IDS
+from quorumlog.metadata.receipts import Origin
+from quorumlog.metadata.recent_changes import StaleRequest
+from quorumlog.metadata.requests import DeleteTopics, Reply, Request
+from quorumlog.metadata.subjects import touched_by_request
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import NodeId
 
 from ..retry import retry_on_errors
 from .active_controller import ActiveController
-from .answers import METHOD, CommittedReply, NotController, read_answer, with_request_id
+from .answers import METHOD, CommittedReply, NotController, read_answer, with_origin, with_request_id
 from .cluster_view import ClusterView
 from .quorum_events import COMMAND_BYTES_MAX
 from .voter_addresses import voter_after
 
 RETRY_PAUSE_S = 0.05
 CALL_TIMEOUT_S = 5.0
+PROMPT_S = 2.0  # a request that is older counts as delayed: its client may have given up, and continued at another node
+BARRIER = DeleteTopics(())  # changes nothing, and controllers of all versions answer it with their metadata index
 
 
 class ControllerClient:
     """The client through which any node sends requests to the active controller.
 
-    It searches for the controller until the timeout. All attempts of a request have the same id (`attempts.py`).
+    It searches for the controller until the timeout. A request takes effect at most once, and not if it has become stale
+    (docs/architecture/metadata.md).
     """
 
     def __init__(
@@ -84,6 +90,10 @@ class ControllerClient:
         await self._cluster.wait_until(lambda image: image.index >= answer.index, min(timeout_s, 2.0))
         return answer
 
+    def check_not_stale(self, request: Request, seen_index: int) -> None:
+        """Raise StaleRequest if the entries that this node has applied after `seen_index` make the request stale."""
+        self._cluster.changes.check(touched_by_request(request) or (), seen_index)
+
     async def _send(self, request: Request) -> CommittedReply:
         data = encode_request(request)
         if len(data) > COMMAND_BYTES_MAX:
@@ -91,19 +101,44 @@ class ControllerClient:
                 ErrorCode.policy_violation,
                 f"a change that takes {len(data)} bytes; at most {COMMAND_BYTES_MAX} are taken at once",
             )
+        request_id = next(self._request_ids)
         if self._cluster.image.level >= REQUEST_IDS:
-            data = with_request_id(data, next(self._request_ids))
+            data = with_request_id(data, request_id)
+        origin = None if touched_by_request(request) is None else Origin(self._node_id, request_id, self._cluster.image.index)
+        loop = asyncio.get_running_loop()
+        delayed_at = loop.time() + PROMPT_S
         with suppress(NotController, PeerGone):  # tenacity reads `time`, which a test around an idle node may have mocked
-            return await self._send_to_target(request, data)
+            while True:
+                try:
+                    return await self._send_to_target(request, data, origin)
+                except StaleRequest as stale:
+                    if loop.time() >= delayed_at:
+                        raise
+                    # No attempt has taken effect, or still can. The other change was concurrent, or this node lags.
+                    origin = Origin(self._node_id, request_id, stale.index, may_overwrite=True)
         retry = retry_on_errors((NotController, PeerGone), pause_s=RETRY_PAUSE_S, sleep=self._cluster.wait_for_change)
-        answer: CommittedReply = await retry(self._send_to_target, request, data)
+        answer: CommittedReply = await retry(self._send_again, request, data, origin)
         return answer
 
-    async def _send_to_target(self, request: Request, data: bytes) -> CommittedReply:
+    async def _send_again(self, request: Request, data: bytes, origin: Origin | None) -> CommittedReply:
+        """Repeat a request whose outcome is unknown.
+
+        Below level 6, the controller does not get the origin. This node then catches up, and checks the request itself.
+        """
+        if origin is not None and self._cluster.image.level < RECEIPTS and touched_by_request(request):
+            barrier = await self._send_to_target(BARRIER, encode_request(BARRIER), None)
+            if not await self._cluster.wait_until(lambda image: image.index >= barrier.index, PROMPT_S):
+                raise PeerGone("the controller's metadata has not arrived")
+            self.check_not_stale(request, origin.seen_index)
+        return await self._send_to_target(request, data, origin)
+
+    async def _send_to_target(self, request: Request, data: bytes, origin: Origin | None) -> CommittedReply:
         target = self.target()
         try:
             if target == self._node_id:
-                return await self.submit_local(request)
+                return await self.submit_local(request, origin)
+            if origin is not None and self._cluster.image.level >= RECEIPTS:
+                data = with_origin(data, origin)
             return read_answer(await self._peers.call(target, METHOD, data, CALL_TIMEOUT_S))
         except NotController as error:
             self.on_wrong_target(target, error.hint)
@@ -112,12 +147,12 @@ class ControllerClient:
             self.on_wrong_target(target)
             raise
 
-    async def submit_local(self, request: Request) -> CommittedReply:
+    async def submit_local(self, request: Request, origin: Origin | None = None) -> CommittedReply:
         """Submit a request to the controller on this node, and return its answer. Raises ClusterError or NotController."""
         if self._local is None:
             raise NotController(-1)
         try:
-            return await self._local.submit(request)
+            return await self._local.submit(request, origin)
         except ClusterError as error:
             if error.code is ErrorCode.not_controller:
                 raise NotController(-1) from error

@@ -11,7 +11,9 @@ from collections.abc import Callable
 
 from quorumlog.metadata.events import EventHistory
 from quorumlog.metadata.image import Image
+from quorumlog.metadata.recent_changes import RecentChanges
 from quorumlog.metadata.records import Record
+from quorumlog.metadata.subjects import touched_by_records
 from quorumlog.wire.ids import NodeId, Term
 
 from ..tasks import wait_at_most
@@ -29,6 +31,7 @@ class ClusterView:
         self.leader: NodeId | None = None  # the quorum's leader, which is the active controller once it has applied its own no-op
         self.term: Term = 0
         self.history = EventHistory()
+        self.changes = RecentChanges()
         self._subscribers: list[Subscriber] = []
         self._changed = asyncio.Event()
 
@@ -44,6 +47,10 @@ class ClusterView:
             counts = Counter(type(record).__name__ for record in records)
             logger.debug("metadata entry %d: %s", image.index, ", ".join(f"{count} {kind}" for kind, count in counts.items()))
         self.history.on_image(old, image, records)
+        if records is None:
+            self.changes.forget_until(image.index)
+        else:
+            self.changes.note(image.index, touched_by_records(old, image, records))
         for subscriber in self._subscribers:
             subscriber(old, image, records)
         self._wake()

@@ -3,6 +3,7 @@
 from collections.abc import Callable, Mapping
 
 from quorumlog.metadata.events import Voters
+from quorumlog.metadata.subjects import voter_touch
 from quorumlog.raft.config import QuorumConfig
 from quorumlog.raft.voter_configuration import VoterConfiguration
 from quorumlog.wire.ids import NodeId, Term
@@ -56,7 +57,7 @@ class QuorumEvents:
         self._deliver(lambda: self._on_voters(voters, addresses))
 
     def on_voters_committed(self, index: int, time_ms: int, before: VoterConfiguration | None, after: VoterConfiguration) -> None:
-        """Record a committed change of the voters, or of their addresses, in the cluster's history of events."""
+        """Record a committed change of the voters, or of their addresses, in the history of events and the recent changes."""
         if before is None:  # the first leader of a cluster names the voters that have elected it
             return
         old_voters, new_voters = (
@@ -64,6 +65,9 @@ class QuorumEvents:
         )
         moved = tuple(pair for pair in after.addresses if pair not in before.addresses and pair[0] in old_voters)
         if old_voters != new_voters or moved:
+            changed = {*old_voters} ^ {*new_voters} | {voter for voter, _ in moved}
+            touches = [voter_touch(voter, is_removed=voter not in new_voters) for voter in sorted(changed)]
+            self._deliver(lambda: self._cluster.changes.note(index, touches))
             change = Voters(old_voters, new_voters, moved)
             self._deliver(lambda: self._cluster.history.on_voters(index, time_ms, self._cluster.image, change))
 

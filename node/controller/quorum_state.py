@@ -6,23 +6,24 @@ The state consists of the leader, the commit index, and the position of each vot
 import asyncio
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, replace
-from functools import partial
 from typing import TypeVar
 from uuid import UUID
 
 from quorumlog.host.ports import PeerGone, Peers
-from quorumlog.metadata.levels import ADDRESSES, FEATURE
+from quorumlog.metadata.levels import ADDRESSES, FEATURE, RECEIPTS
+from quorumlog.metadata.recent_changes import StaleRequest
+from quorumlog.metadata.subjects import voter_touch
 from quorumlog.proto import peers_pb2 as pb
 from quorumlog.raft.driver import QuorumDriver
-from quorumlog.raft.ports import AddVoter, ChangeOutcome, UpdateVoter, VoterChange
+from quorumlog.raft.ports import AddVoter, ChangeOutcome, RemoveVoter, UpdateVoter, VoterChange
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import NodeId, Term
 
 from ..config.address import Address
 from ..peers.parsing import parsed
 from ..retry import retry_on_errors
-from .change_messages import CODES, NotLeader, encode_change, encode_outcome, read_change, read_outcome
-from .client import ControllerClient
+from .change_messages import CODES, NotLeader, encode_change, encode_outcome, read_change, read_outcome, seen_index_of
+from .client import PROMPT_S, ControllerClient
 from .cluster_view import ClusterView
 from .voter_addresses import VoterAddresses
 
@@ -101,7 +102,17 @@ class QuorumView:
 
         Raises ClusterError with the reason if it is not.
         """
-        request = partial(self._request_change, change, timeout_s)
+        loop = asyncio.get_running_loop()
+        delayed_at = loop.time() + PROMPT_S
+        seen_index = self._cluster.image.index if self._driver is None else self._driver.status().commit_index
+
+        async def request() -> tuple[ChangeOutcome, str]:
+            nonlocal seen_index
+            state = await self._request_state()  # finds a leader that answers, with a request that is safe to repeat
+            if loop.time() < delayed_at:
+                seen_index = state.commit_index
+            return await self._request_change(change, timeout_s, seen_index)
+
         outcome, reason = await self._retry_until_answered(request, timeout_s=timeout_s + CALL_TIMEOUT_S)
         if outcome is not ChangeOutcome.COMMITTED:
             raise ClusterError(CODES[outcome], reason)
@@ -124,25 +135,28 @@ class QuorumView:
             raise ClusterError(ErrorCode.unsupported_version, NO_ADDRESSES)
         await self.change(UpdateVoter(self._node_id, address=str(address)), timeout_s=CALL_TIMEOUT_S)
 
-    async def _request_change(self, change: VoterChange, timeout_s: float) -> tuple[ChangeOutcome, str]:
+    async def _request_change(self, change: VoterChange, timeout_s: float, seen_index: int) -> tuple[ChangeOutcome, str]:
         """Send a change of the voters to the presumed leader, once, and return the outcome with its reason.
 
-        Raises NotLeader or PeerGone. After PeerGone the change may have been made; the next answer then says so.
+        Raises NotLeader if nothing was changed. Such a change has no receipt, so it is not repeated if its answer is lost.
         """
         target = self._controller.target()
         try:
             if target == self._node_id:
-                return read_outcome(await self._change_here(change, timeout_s))
-            request = encode_change(change, timeout_s)
+                return read_outcome(await self._change_here(change, timeout_s, seen_index))
+            request = encode_change(change, timeout_s, seen_index if self._cluster.image.level >= RECEIPTS else None)
             return read_outcome(await self._peers.call(target, CHANGE_METHOD, request, timeout_s + CALL_TIMEOUT_S))
-        except (NotLeader, PeerGone):
+        except NotLeader:
             self._controller.on_wrong_target(target)
             raise
+        except PeerGone:
+            self._controller.on_wrong_target(target)
+            return ChangeOutcome.UNKNOWN, f"the leader, node {target}, has not answered; the change may have been made"
 
     async def _on_change(self, _source: int, request: bytes) -> bytes:
-        return await self._change_here(*read_change(request))
+        return await self._change_here(*read_change(request), seen_index_of(request))
 
-    async def _change_here(self, change: VoterChange, timeout_s: float) -> bytes:
+    async def _change_here(self, change: VoterChange, timeout_s: float, seen_index: int | None) -> bytes:
         """Change the voters through this node's quorum, and return the encoded outcome.
 
         Return empty bytes if this node does not lead.
@@ -156,6 +170,11 @@ class QuorumView:
             refusal = await self.addresses.probe(change.node_id, change.address) if has_addresses else NO_ADDRESSES
             if refusal is not None:
                 return encode_outcome(ChangeOutcome.REFUSED, refusal)
+        if seen_index is not None:
+            try:
+                self._cluster.changes.check([voter_touch(change.node_id, is_removed=isinstance(change, RemoveVoter))], seen_index)
+            except StaleRequest as stale:
+                return encode_outcome(ChangeOutcome.TIMED_OUT, stale.message)
         answered: asyncio.Future[bytes] = asyncio.get_running_loop().create_future()
 
         def done(outcome: ChangeOutcome, reason: str) -> None:

@@ -8,13 +8,15 @@ import logging
 
 from quorumlog.host.ports import PeerGone, Peers, PeerStream
 from quorumlog.metadata.codec import decode_request
+from quorumlog.metadata.receipts import Origin
+from quorumlog.metadata.recent_changes import StaleRequest
 from quorumlog.metadata.records import CorruptRecord
 from quorumlog.metadata.requests import Request
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import NodeId
 
 from .active_controller import ActiveController
-from .answers import METHOD, SESSION, encode_answer, encode_not_controller, encode_refusal, request_id_of
+from .answers import METHOD, SESSION, encode_answer, encode_not_controller, encode_refusal, encode_stale, origin_of, request_id_of
 from .attempts import FirstAttempts
 from .cluster_view import ClusterView
 from .failure_detector import FailureDetector
@@ -74,8 +76,10 @@ class ControllerServer:
         try:
             request = decode_request(data)
             if request_id := request_id_of(data):
-                return await self._attempts.answer((source, request_id), lambda: self._decide(request))
-            return await self._decide(request)
+                return await self._attempts.answer((source, request_id), lambda: self._decide(request, origin_of(source, data)))
+            return await self._decide(request, None)
+        except StaleRequest as stale:
+            return encode_stale(stale)
         except CorruptRecord as error:
             return encode_refusal(ErrorCode.invalid_request, str(error))
         except ClusterError as error:
@@ -83,5 +87,5 @@ class ControllerServer:
                 return encode_not_controller(self._cluster.leader)
             return encode_refusal(error.code, error.message)
 
-    async def _decide(self, request: Request) -> bytes:
-        return encode_answer(await self._controller.submit(request))
+    async def _decide(self, request: Request, origin: Origin | None) -> bytes:
+        return encode_answer(await self._controller.submit(request, origin))

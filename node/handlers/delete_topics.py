@@ -6,7 +6,7 @@ from collections import Counter
 from functools import partial
 from uuid import UUID
 
-from quorumlog.metadata.requests import DeleteTopics, DeleteTopicsReply, TopicReference
+from quorumlog.metadata.requests import DeletedTopic, DeleteTopics, DeleteTopicsReply, TopicReference
 from quorumlog.wire import requests, responses
 from quorumlog.wire.acls import Operation, ResourceType
 from quorumlog.wire.codes import ApiKey
@@ -49,12 +49,19 @@ async def handle_delete_topics(services: ControllerServices, call: Call[requests
 async def _delete(
     services: ControllerServices, call: Call[requests.DeleteTopics], references: tuple[TopicReference, ...]
 ) -> list[responses.DeleteTopicsResponse]:
-    """Send the deletions of topics to the controller, and return each topic's result."""
+    """Send the deletions of topics to the controller, and return each topic's result.
+
+    A topic that this node knows is sent by its id, so that a late or repeated request cannot delete another one with its name.
+    """
+    known = services.image.topics
+    by_id = {
+        topic: TopicReference(topic_id=known[topic.name].topic_id) for topic in references if topic.name and topic.name in known
+    }
     results = []
     async for topics, reply in submit_in_parts(
         services,
         references,
-        DeleteTopics,
+        lambda part: DeleteTopics(tuple(by_id.get(topic, topic) for topic in part)),
         key=lambda topic: topic,
         weight=lambda _: PARTITION_WEIGHT,
         timeout_s=request_timeout_s(call),
@@ -64,10 +71,19 @@ async def _delete(
             results += [_response(topic.name, topic.topic_id, reply.code, reply.message) for topic in topics]
         else:
             assert isinstance(reply, DeleteTopicsReply)
-            results += [
-                _response(result.name, result.topic_id, result.error_code, result.error_message) for result in reply.topics
-            ]
+            results += [_result(topic, deleted) for topic, deleted in zip(topics, reply.topics, strict=True)]
     return results
+
+
+def _result(requested: TopicReference, deleted: DeletedTopic) -> responses.DeleteTopicsResponse:
+    """Convert the controller's result for one topic. An error refers to the topic as the client did."""
+    if deleted.error_code is ErrorCode.none:
+        return _response(deleted.name, deleted.topic_id, ErrorCode.none, None)
+    if deleted.error_code is ErrorCode.unknown_topic_id and requested.name is not None:
+        return _response(
+            requested.name, None, ErrorCode.unknown_topic_or_partition, f"topic {requested.name!r} was deleted already"
+        )
+    return _response(requested.name, requested.topic_id, deleted.error_code, deleted.error_message)
 
 
 def _admits(services: ControllerServices, call: Call[requests.DeleteTopics], topic: TopicReference) -> bool:

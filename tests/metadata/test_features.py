@@ -83,7 +83,7 @@ def test_an_old_node_cannot_join_a_newer_cluster(controller_of: ControllerOf) ->
     """The reason says what it supports. Nothing is written for it."""
     controller = controller_of(Image(cluster_id="test"))
     register(controller, 1, SUPPORTED)
-    with pytest.raises(ClusterError, match=r"the cluster has level 5 .* node 2 supports only 1") as refused:
+    with pytest.raises(ClusterError, match=r"the cluster has level 6 .* node 2 supports only 1") as refused:
         register(controller, 2, OLD)
     assert refused.value.code is ErrorCode.unsupported_version
     assert sorted(controller.image.brokers) == [1]
@@ -98,7 +98,7 @@ def test_a_downgrade_must_be_named_and_reach_every_node(controller_of: Controlle
     assert "is a downgrade" in refusal(controller, FIRST)
     assert "node 2 is down" in refusal(controller, FIRST, Direction.SAFE_DOWNGRADE)
     beat(controller, 2, SUPPORTED)
-    assert "supports 1 to 5, not 0" in refusal(controller, 0, Direction.UNSAFE_DOWNGRADE)
+    assert "supports 1 to 6, not 0" in refusal(controller, 0, Direction.UNSAFE_DOWNGRADE)
     controller.decide(UpdateLevel(FIRST, Direction.SAFE_DOWNGRADE), 0.0)
     assert controller.image.level == FIRST
 

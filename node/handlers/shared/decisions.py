@@ -17,6 +17,7 @@ from quorumlog.metadata.requests import Reply, Request
 from quorumlog.metadata.tenants import default_number
 from quorumlog.wire.errors import ClusterError, ErrorCode
 
+from ...controller.client import PROMPT_S
 from ...kafka.services import ControllerServices
 
 T = TypeVar("T")
@@ -40,21 +41,29 @@ async def submit_in_parts(
 
     `request_of` builds the request for a part. Items whose `key` is repeated are all sent in the first part, so that the
     controller sees the repetition and can refuse it. Items that `admits` refuses are not sent, and get THROTTLING_QUOTA_EXCEEDED.
-    Parts that were not sent within the timeout get REQUEST_TIMED_OUT.
+    Parts that were not sent within the timeout, or have become stale behind a delayed part, get REQUEST_TIMED_OUT.
     """
     admitted = [admits(item) for item in items]
     if not all(admitted):
         yield tuple(item for item, is_admitted in zip(items, admitted, strict=True) if not is_admitted), QUOTA_EXCEEDED
         items = [item for item, is_admitted in zip(items, admitted, strict=True) if is_admitted]
     deadline = services.clock.now() + timeout_s
+    index_before_delay = None
     for part in _parts(items, key, weight):
-        remaining_s = deadline - services.clock.now()
+        begun_at = services.clock.now()
+        seen_index = services.image.index
+        remaining_s = deadline - begun_at
         try:
             if remaining_s <= 0:
                 raise ClusterError(ErrorCode.request_timed_out, f"not begun within {timeout_s:.1f} s: request less at once")
-            yield part, await services.controller.request(request_of(part), timeout_s=remaining_s)
+            request = request_of(part)
+            if index_before_delay is not None:
+                services.controller.check_not_stale(request, index_before_delay)
+            yield part, await services.controller.request(request, timeout_s=remaining_s)
         except ClusterError as error:
             yield part, error
+        if index_before_delay is None and services.clock.now() - begun_at >= PROMPT_S:
+            index_before_delay = seen_index
 
 
 def item_results(reply: Reply | ClusterError, count: int) -> Sequence[ItemResult]:

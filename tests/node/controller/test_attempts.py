@@ -32,7 +32,7 @@ def test_a_slow_controller_decides_each_request_once(delay_s):
     async def play(made):
         decided = []
 
-        async def submit(request):
+        async def submit(request, _origin):
             decided.append(request)
             reply = AllocateProducerIdsReply(first=len(decided), count=1)
             await asyncio.sleep(delay_s if len(decided) == 1 else 0)

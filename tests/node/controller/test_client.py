@@ -140,10 +140,10 @@ def test_the_controller_on_this_node_is_asked_directly() -> None:
     """No message crosses; where it is none, others are asked."""
 
     async def play(made: ControllerClientHarness) -> None:
-        async def submit(_request: Request) -> CommittedReply:
+        async def submit(_request: Request, _origin=None) -> CommittedReply:
             return CommittedReply(REPLY, 0)
 
-        async def refuse(_request: Request) -> CommittedReply:
+        async def refuse(_request: Request, _origin=None) -> CommittedReply:
             raise ClusterError(ErrorCode.not_controller, "not here")
 
         local: Any = SimpleNamespace(submit=submit)

@@ -28,7 +28,7 @@ class FakeController:
         self.gone: list[int] = []
         self.error: ClusterError | None = None
 
-    async def submit(self, _request: Request) -> CommittedReply:
+    async def submit(self, _request: Request, _origin=None) -> CommittedReply:
         if self.error is not None:
             raise self.error
         return CommittedReply(Done(), 4)

@@ -120,7 +120,7 @@ REQUESTS: dict[int, Requests] = {
         {"topics": [{"topic_name": "nowhere", "partitions": [{"partition_index": 0}]}]},
     ),
     57: (
-        {"timeout_ms": 1000, "feature_updates": [{"feature": "quorumlog.version", "max_version_level": 5}]},
+        {"timeout_ms": 1000, "feature_updates": [{"feature": "quorumlog.version", "max_version_level": 6}]},
         {"timeout_ms": 1000, "feature_updates": [{"feature": "quorumlog.version", "max_version_level": 99}]},
     ),
     64: ({"broker_id": 9}, {"broker_id": 1}),

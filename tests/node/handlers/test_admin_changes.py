@@ -60,7 +60,11 @@ REFUSED = CreatedTopic("orders", NO_TOPIC_ID, ErrorCode.topic_already_exists, "t
 def test_a_topic_that_was_not_created_has_no_settings_rather_than_null(answer: Any) -> None:
     """As Kafka answers: null would say that the client may not see them (KIP-525)."""
     services = SimpleNamespace(
-        authorizer=UNCHECKED, controller=Controller(answer), clock=SystemClock(), throttling=Throttling(SystemClock())
+        authorizer=UNCHECKED,
+        controller=Controller(answer),
+        image=Image("test"),
+        clock=SystemClock(),
+        throttling=Throttling(SystemClock()),
     )
     topic = SimpleNamespace(name="orders", num_partitions=1, replication_factor=1, assignments=(), configs=())
     (told,) = ask(handle_create_topics, services, 7, topics=[topic], validate_only=False, timeout_ms=1000)["topics"]
@@ -189,7 +193,14 @@ def test_what_no_topic_can_be_called_has_no_settings(name: str, code: ErrorCode)
     change = SimpleNamespace(name="retention.ms", config_operation=SET, value="1")
     resources = [SimpleNamespace(resource_type=2, resource_name=one, configs=[change]) for one in (name, "orders")]
     message: dict[str, Any] = {"resources": resources, "validate_only": False}
-    services = SimpleNamespace(controller=controller, clock=SystemClock(), spread=AsyncMock())
+    services = SimpleNamespace(
+        controller=controller,
+        clock=SystemClock(),
+        spread=AsyncMock(),
+        image=Image("test"),
+        authorizer=UNCHECKED,
+        config=SimpleNamespace(broker_defaults={}),
+    )
     told = ask(handle_incremental_alter_configs, services, **message)["responses"]
     assert [(one["resource_name"], one["error_code"]) for one in told] == [(name, code), ("orders", ErrorCode.none)]
     assert [[one.name for one in asked.resources] for asked in controller.asked if isinstance(asked, AlterConfigs)] == [

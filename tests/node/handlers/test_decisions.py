@@ -8,6 +8,7 @@ from typing import Any
 from hypothesis import given
 from hypothesis import strategies as st
 
+from quorumlog.metadata.image import Image
 from quorumlog.metadata.requests import DeleteTopics, TopicReference
 from quorumlog.node.handlers.shared.decisions import PART_WEIGHT, submit_in_parts
 from quorumlog.wire.errors import ClusterError, ErrorCode
@@ -29,7 +30,7 @@ class Controller:
 
 async def decide(names: Sequence[str], *, weight: int = 1, timeout_s: float = 1000.0) -> tuple[list[Any], Controller]:
     controller = Controller()
-    services: Any = SimpleNamespace(controller=controller, clock=LoopClock())
+    services: Any = SimpleNamespace(controller=controller, clock=LoopClock(), image=Image("test"))
     things = [TopicReference(name) for name in names]
     found = [
         (part, reply)

@@ -1,0 +1,216 @@
+"""A request to the controller takes effect at most once, and not on something that was created after it."""
+
+import asyncio
+from unittest.mock import patch
+from uuid import uuid4
+
+import pytest
+
+from quorumlog.host.ports import PeerGone
+from quorumlog.metadata import receipts, recent_changes
+from quorumlog.metadata.controller import Controller, ControllerConfig
+from quorumlog.metadata.levels import RECEIPTS
+from quorumlog.metadata.machine import dump_image, load_image
+from quorumlog.metadata.receipts import Origin, Receipts
+from quorumlog.metadata.recent_changes import RecentChanges, StaleRequest
+from quorumlog.metadata.records import LevelRecord, ResourceKind
+from quorumlog.metadata.replay import replay
+from quorumlog.metadata.requests import (
+    AlterReassignments,
+    CreatePartitions,
+    CreateTopics,
+    Direction,
+    ElectLeaders,
+    NewPartitions,
+    NewTopic,
+    Reassignment,
+    TopicPartitions,
+    UpdateLevel,
+)
+from quorumlog.metadata.subjects import touched_by_request
+from quorumlog.node.controller.attempts import FirstAttempts
+from quorumlog.node.controller.client import PROMPT_S
+from quorumlog.raft.ports import AddVoter, RemoveVoter
+from quorumlog.wire.codes import ApiKey
+from quorumlog.wire.errors import ClusterError, ErrorCode
+from tests.metadata.given import image_of
+from tests.node.cluster import CLIENT, on_nodes
+
+from .changes import CREATE_AND_REMOVE, setting
+
+CREATE, DELETE = CREATE_AND_REMOVE["topic"]
+
+
+def ask(machine, request):
+    return machine.node.controller_client.request(request, timeout_s=30)
+
+
+async def lower_level(cluster, level):
+    await ask(cluster[2], UpdateLevel(level, Direction.SAFE_DOWNGRADE))
+
+
+async def interrupted(cluster, sending, *meanwhile, loses_answer):
+    """Hold up the next call of node 2 while node 1 makes changes, and check that nothing changes afterwards.
+
+    The call is delayed, or it arrives and its answer is lost. Return the result or the error of `sending`.
+    """
+    peers, view = cluster[2].node.peers, cluster[1].node.cluster
+    call, released = peers.call, asyncio.Event()
+
+    async def held_call(node_id, method, *arguments):
+        if asyncio.current_task() is task and method in ("RequestController", "ChangeVoters") and not released.is_set():
+            if loses_answer:
+                await call(node_id, method, *arguments)
+            await released.wait()
+            if loses_answer:
+                raise PeerGone("the answer is lost")
+        return await call(node_id, method, *arguments)
+
+    with patch.object(peers, "call", held_call):
+        task = asyncio.ensure_future(sending)
+        await asyncio.sleep(PROMPT_S + 0.1)
+        assert not task.done()
+        for change in meanwhile:
+            before = cluster[1].node.quorum.status().commit_index
+            await change
+            assert cluster[1].node.quorum.status().commit_index > before
+        cluster[1].node.controller_server._attempts = FirstAttempts()  # as on another controller
+        expected = view.image.index, cluster[1].node.quorum.status().voters
+        released.set()
+        [outcome] = await asyncio.gather(task, return_exceptions=True)
+    assert (view.image.index, cluster[1].node.quorum.status().voters) == expected
+    return outcome
+
+
+@pytest.mark.parametrize("level", [4, 5, 6])
+@pytest.mark.parametrize("kind", CREATE_AND_REMOVE)
+def test_a_retry_undoes_nothing(kind, level):
+    create, remove = CREATE_AND_REMOVE[kind]
+
+    async def play(cluster):
+        await lower_level(cluster, level)
+        outcome = await interrupted(cluster, ask(cluster[2], create), ask(cluster[1], remove), loses_answer=True)
+        assert isinstance(outcome, StaleRequest) == (level < RECEIPTS)
+        await ask(cluster[2], create)
+        outcome = await interrupted(cluster, ask(cluster[2], remove), ask(cluster[1], create), loses_answer=True)
+        assert isinstance(outcome, StaleRequest) == (level < RECEIPTS)
+
+    on_nodes(2)(play)()
+
+
+@pytest.mark.parametrize(
+    ("kind", "late"),
+    [
+        *((kind, remove) for kind, (_, remove) in CREATE_AND_REMOVE.items()),
+        ("topic", CreatePartitions((NewPartitions("t", 5),))),
+        ("topic", setting(ResourceKind.TOPIC, "t", "retention.ms", "1")),
+        ("topic", AlterReassignments((Reassignment("t", 0, (1, 2)),))),
+        ("topic", ElectLeaders(preferred=False, partitions=(TopicPartitions("t", (0,)),))),
+        ("tenant", setting(ResourceKind.TENANT, "shop", "partitions.max", "1")),
+        ("user", CREATE_AND_REMOVE["token"][0]),
+    ],
+)
+def test_a_delayed_request_spares_what_was_created_again(kind, late):
+    create, remove = CREATE_AND_REMOVE[kind]
+
+    async def play(cluster):
+        await ask(cluster[2], create)
+        meanwhile = ask(cluster[1], remove), ask(cluster[1], create)
+        assert isinstance(await interrupted(cluster, ask(cluster[2], late), *meanwhile, loses_answer=False), StaleRequest)
+
+    on_nodes(2)(play)()
+
+
+@on_nodes(2)
+async def test_a_delayed_deletion_spares_a_new_topic_at_level_5(cluster):
+    await lower_level(cluster, 5)
+    await ask(cluster[2], CREATE)
+    deleting = cluster[2].ask_as(CLIENT, ApiKey.DELETE_TOPICS, 5, {"topic_names": ["t"], "timeout_ms": 30_000})
+    response = await interrupted(cluster, deleting, ask(cluster[1], DELETE), ask(cluster[1], CREATE), loses_answer=False)
+    [result] = response["responses"]
+    assert (result["name"], result["error_code"]) == ("t", ErrorCode.unknown_topic_or_partition)
+
+
+@on_nodes(2)
+async def test_a_part_behind_a_delayed_one_spares_a_new_topic(cluster):
+    await ask(cluster[2], CREATE)
+    topics = [{"name": name, "count": 30, "assignments": None} for name in ("missing", "t")]
+    growing = cluster[2].ask_as(CLIENT, ApiKey.CREATE_PARTITIONS, 3, {"topics": topics, "timeout_ms": 30_000})
+    response = await interrupted(cluster, growing, ask(cluster[1], DELETE), ask(cluster[1], CREATE), loses_answer=False)
+    codes = [result["error_code"] for result in response["results"]]
+    assert codes == [ErrorCode.unknown_topic_or_partition, ErrorCode.request_timed_out]
+
+
+@on_nodes(2)
+async def test_a_retry_gets_the_first_reply(cluster):
+    [created] = (await interrupted(cluster, ask(cluster[2], CREATE), loses_answer=True)).topics
+    assert (created.error_code, created.topic_id) == (ErrorCode.none, cluster[1].node.cluster.image.topics["t"].topic_id)
+
+
+@on_nodes(2)
+async def test_concurrent_requests_are_all_decided(cluster):
+    values = [None, *map(str, range(1000, 1100))] * 2
+    requests = [setting(ResourceKind.BROKER, "", "log.retention.ms", value) for value in values]
+    replies = await asyncio.gather(*(ask(cluster[1 + number % 2], request) for number, request in enumerate(requests)))
+    assert {reply.resources[0].error_code for reply in replies} == {ErrorCode.none}
+
+
+@pytest.mark.parametrize("loses_answer", [True, False])
+def test_a_removal_spares_a_voter_that_was_added_again(loses_answer):
+    async def play(cluster):
+        def change(node_id, kind):
+            return cluster[node_id].node.quorum_view.change(kind(2), timeout_s=30)
+
+        await change(1, AddVoter)
+        meanwhile = [change(1, kind) for kind in ([AddVoter] if loses_answer else [RemoveVoter, AddVoter])]
+        error = await interrupted(cluster, change(2, RemoveVoter), *meanwhile, loses_answer=loses_answer)
+        assert isinstance(error, ClusterError) and error.code is ErrorCode.request_timed_out
+        await change(2, RemoveVoter)
+
+    on_nodes(2, quorum_learner="true")(play)()
+
+
+# --- limits
+
+
+def controller_of(image):
+    return Controller(image, now=0.0, config=ControllerConfig(), new_uuid=uuid4)
+
+
+@pytest.mark.parametrize("limit", ["RECEIPTS_MAX", "REPLIES_BYTES_MAX"])
+def test_old_receipts_are_dropped(limit):
+    """A controller that starts from a snapshot knows the kept receipts, and refuses requests as old as the dropped ones."""
+    first = controller_of(replay(image_of(), LevelRecord(RECEIPTS)))
+    origins = [Origin(1, request_id=number, seen_index=number) for number in range(10)]
+    with patch.object(receipts, limit, {"RECEIPTS_MAX": 3, "REPLIES_BYTES_MAX": 100}[limit]):
+        for origin in origins:
+            reply = first.decide(CreateTopics((NewTopic(f"t{origin.request_id}", 1, 1),)), 0.0, origin=origin).reply
+    second = controller_of(load_image(dump_image(first.image)))
+    assert second.image == first.image
+    assert second.earlier_reply(origins[-1]) == reply
+    assert second.earlier_reply(Origin(2, request_id=9, seen_index=9)) is None
+    with pytest.raises(StaleRequest):
+        second.earlier_reply(origins[6])
+    assert replay(second.image, LevelRecord(RECEIPTS - 1)).receipts == Receipts()
+
+
+def test_a_request_whose_reply_was_too_large_is_not_repeated():
+    controller, origin = controller_of(replay(image_of(), LevelRecord(RECEIPTS))), Origin(1, 1, 1)
+    controller.decide(CreateTopics(tuple(NewTopic(f"{number:0240}", 1, 1) for number in range(300))), 0.0, origin=origin)
+    with pytest.raises(StaleRequest, match="too large"):
+        controller.earlier_reply(origin)
+
+
+def test_a_request_is_refused_if_changes_after_it_are_forgotten():
+    changes = RecentChanges()
+    with patch.object(recent_changes, "REMEMBERED_MAX", 1):
+        changes.note(5, touched_by_request(CREATE))
+        changes.note(6, touched_by_request(CREATE_AND_REMOVE["user"][0]))
+    changes.check(touched_by_request(DELETE), 5)
+    with pytest.raises(StaleRequest, match="no longer knows"):
+        changes.check(touched_by_request(DELETE), 4)
+
+
+def test_changes_count_before_they_are_committed():
+    with pytest.raises(StaleRequest, match="a topic that it names"):
+        RecentChanges().check(touched_by_request(DELETE), 0, uncommitted=[set(touched_by_request(CREATE))])
