@@ -17,6 +17,7 @@ from quorumlog.wire.reports import text_in
 from .errors import AdminError, InvalidInput, PartialFailure, Refused, checked, error_in
 from .settings.properties import as_text
 from .suggest import refuse_unknown
+from .topic_pins import TopicPins
 from .topics import METADATA_LAG_S
 from .transport import Node, Transport
 
@@ -200,7 +201,14 @@ class Configs:
             results = self._transport.send(ApiKey.INCREMENTAL_ALTER_CONFIGS, body, node=node).responses
             return {_resource(result): finalize(error_in(result, str(_resource(result)))) for result in results}
 
-        self._transport.scatter(changes, send, lambda pending: {resource: _node_of(resource) for resource in pending})
+        pins = TopicPins(self._transport)
+
+        def locate(pending: list[Resource]) -> dict[Resource, Node | AdminError]:
+            replaced = pins.replaced(resource.name for resource in pending if resource.kind == Kind.TOPIC)
+            errors = {Resource.topic(name): error for name, error in replaced.items()}
+            return {resource: errors.get(resource, _node_of(resource)) for resource in pending}
+
+        self._transport.scatter(changes, send, locate)
 
     def resources(self, *kinds: Kind) -> list[Resource]:
         """List the resources of these kinds, or of all kinds. Raises Unsupported before Kafka 4.1."""

@@ -8,6 +8,7 @@ from typing import Any, Self, TypeVar
 
 from quorumlog.wire.codec import Struct
 from quorumlog.wire.codes import ErrorCode
+from quorumlog.wire.errors import NOT_REPEATED
 
 Key = TypeVar("Key")
 Value = TypeVar("Value")
@@ -72,6 +73,8 @@ class Refused(AdminError):
             self.code = ErrorCode.unknown_server_error
             message = message or f"error {code}"
         self.is_retriable = self.code.retriable or self.code is ErrorCode.broker_not_available
+        if message and message.endswith(NOT_REPEATED):
+            self.is_retriable = False
         if not message:
             kind = NOT_PERMITTED.get(self.code)
             message = f"the user lacks a permission for the {kind}" if kind else self.code.name.replace("_", " ")

@@ -16,6 +16,7 @@ from .logs import Logs
 from .metadata import Partition, by_place, by_topic, with_fields
 from .observer import SILENT, Observer
 from .retry import poll
+from .topic_pins import TopicPins
 from .topics import TIMEOUT_MS, Topics
 from .transport import Node, Transport
 from .waiting import STALLED_S, Stalled, Standstill
@@ -177,7 +178,13 @@ class Moves:
             response = checked(self._transport.send(ApiKey.ALTER_PARTITION_REASSIGNMENTS, body))
             return {partition: error_in(result, str(partition)) for partition, result in by_place(response.responses).items()}
 
-        self._transport.scatter(wanted, send)
+        pins = TopicPins(self._transport)
+
+        def locate(pending: list[TopicPartition]) -> dict[TopicPartition, Node | AdminError]:
+            replaced = pins.replaced(partition.topic for partition in pending)
+            return {partition: replaced.get(partition.topic) for partition in pending}
+
+        self._transport.scatter(wanted, send, locate)
 
     def _alter_existing(self, changes: Mapping[Resource, Changes]) -> None:
         """Change the settings of several resources, ignoring topics that were deleted meanwhile."""

@@ -14,6 +14,7 @@ from .metadata import Metadata, Partition, Topic, by_place, leaders, read_metada
 from .retry import persist
 from .settings.properties import as_text
 from .suggest import refuse_unknown, unknown
+from .topic_pins import TopicPins
 from .transport import Node, Transport
 
 __all__ = ["Head", "Shape", "Topics", "Watermarks"]
@@ -155,15 +156,34 @@ class Topics:
 
     def delete(self, name: str) -> None:
         """Delete a topic and all its records."""
-        body = {"topic_names": [name], "topics": [{"name": name}], "timeout_ms": TIMEOUT_MS}
-        attempt = partial(self._transport.send, ApiKey.DELETE_TOPICS, body)
-        self._transport.change(lambda: checked(attempt().responses[0], f"topic {name!r}"), ErrorCode.unknown_topic_or_partition)
+        pins = TopicPins(self._transport)
+        subject = f"topic {name!r}"
+
+        def attempt() -> None:
+            if pins.replaced([name]):
+                return  # the topic that was meant is gone
+            topic_id = pins.id_of(name)
+            reference = {"name": name} if topic_id is None else {"name": None, "topic_id": topic_id}
+            body = {"topic_names": [name], "topics": [reference], "timeout_ms": TIMEOUT_MS}
+            result = self._transport.send(ApiKey.DELETE_TOPICS, body).responses[0]
+            if result.error_code == ErrorCode.unknown_topic_id:
+                raise Refused(ErrorCode.unknown_topic_or_partition, subject=subject)
+            checked(result, subject)
+
+        self._transport.change(attempt, ErrorCode.unknown_topic_or_partition)
 
     def add_partitions(self, name: str, count: int) -> Topic:
         """Increase the number of partitions to `count`, and wait until each has a leader."""
         is_more = count > len(self.describe(name).partitions)
         done = ErrorCode.invalid_partitions if is_more else ErrorCode.none  # otherwise no attempt can have succeeded
-        self._transport.change(partial(self._grow, name, count), done)
+        pins = TopicPins(self._transport)
+
+        def attempt() -> None:
+            if replaced := pins.replaced([name]):
+                raise replaced[name]
+            self._grow(name, count)
+
+        self._transport.change(attempt, done)
         return self.wait_for_leaders(name, count)
 
     def check_partitions(self, name: str, count: int) -> None:
@@ -193,7 +213,15 @@ class Topics:
             response = self._transport.send(ApiKey.DELETE_RECORDS, {"topics": topics, "timeout_ms": TIMEOUT_MS}, node=node)
             return {partition: outcome(partition, result) for partition, result in by_place(response.topics).items()}
 
-        return self._transport.scatter(before, send, partial(leaders, self._transport))
+        pins = TopicPins(self._transport)
+
+        def locate(pending: list[TopicPartition]) -> dict[TopicPartition, Node | AdminError]:
+            replaced = pins.replaced(partition.topic for partition in pending)
+            return {
+                partition: replaced.get(partition.topic, node) for partition, node in leaders(self._transport, pending).items()
+            }
+
+        return self._transport.scatter(before, send, locate)
 
     def eligible_leaders(self, place: TopicPartition) -> list[int]:
         """Return the replicas that may lead when they return, although they have left the ISR (KIP-966)."""
