@@ -1,6 +1,7 @@
 """Who may find a mutant: each judge runs one case, a seed or a unit test, and says what broke, or None.
 
-`sim`, the other workloads, `balance`, `schemas`, `levels` and `journal` are the judges that count: they run whole clusters.
+`sim`, the other workloads, `balance`, `schemas`, `levels`, `requests` and `journal` are the judges that count: they run
+whole clusters.
 
 `trio` and `raft` search one part each. They judge what the whole cluster cannot reach with the sizes that a node has (entries of
 the quorum that are split over several messages, followers behind a thousand entries), or reaches in hundreds of seeds only. Where
@@ -62,6 +63,13 @@ def levels(seed: int) -> str | None:
     return _raised(world_of(seed).run)
 
 
+def requests(seed: int) -> str | None:
+    """The whole cluster, with administrators at all nodes who change the same things."""
+    from tests.sim.test_requests import world_of
+
+    return _raised(world_of(seed).run)
+
+
 def journal(seed: int) -> str | None:
     """The whole cluster, with many faults of the journals."""
     from tests.sim.test_journal import plan_of
@@ -106,6 +114,7 @@ JUDGES: dict[str, Judge] = {
     "balance": balance,
     "schemas": schemas,
     "levels": levels,
+    "requests": requests,
     "journal": journal,
     "dead-machines": dead_machines,
     "trio": trio,

@@ -16,6 +16,54 @@ REQUESTS: tuple[Mutant, ...] = (
         judge="unit",
     ),
     Mutant(
+        name="ignores-receipts",
+        breaks="A request that has taken effect gets its first reply from every controller.",
+        needs="A controller that falls between a commit and its answer.",
+        edits=(edit("quorumlog.metadata.controller:Controller.earlier_reply", ("self.image.receipts.find(origin)", "None")),),
+        seeds=40,
+        judge="requests",
+    ),
+    Mutant(
+        name="decides-a-stale-request",
+        breaks="A delayed request does not change a topic that was created after it.",
+        needs="A node that is cut off with a request, while the topic is created again.",
+        edits=(edit("quorumlog.metadata.recent_changes:RecentChanges.check", ("if is_stale:", "if False:")),),
+        seeds=40,
+        judge="requests",
+    ),
+    Mutant(
+        name="drops-receipts-from-snapshots",
+        breaks="A snapshot has the receipts.",
+        needs="A node that starts from a snapshot.",
+        edits=(edit("quorumlog.metadata.machine:records_that_make", ("yield from image.receipts.kept", "pass")),),
+        seeds=40,
+        judge="requests",
+    ),
+    Mutant(
+        name="trusts-a-missing-receipt",
+        breaks="A request is refused if its receipt may have been dropped.",
+        needs="Thousands of changes between two attempts.",
+        edits=(
+            edit(
+                "quorumlog.metadata.controller:Controller.earlier_reply",
+                ("origin.seen_index < self.image.receipts.complete_from", "False"),
+            ),
+        ),
+        judge="unit",
+    ),
+    Mutant(
+        name="repeats-unchecked-below-level-6",
+        breaks="Without receipts, a node checks a request before it repeats it.",
+        needs="A lost answer at level 5, and a contrary change.",
+        edits=(
+            edit(
+                "quorumlog.node.controller.client:ControllerClient._send_again",
+                ("self.check_not_stale(request, origin.seen_index)", "pass"),
+            ),
+        ),
+        judge="unit",
+    ),
+    Mutant(
         name="misses-a-record-during-a-pause",
         breaks="A fetch session reads a partition again if it has changed since it was read.",
         needs="A record for a partition that a fetch of hundreds of partitions has read already.",

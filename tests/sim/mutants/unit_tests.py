@@ -3,6 +3,8 @@
 UNIT_TESTS = {
     "chart-reuses-an-override": "deploy/test_chart_recovery.py::test_an_override_applies_once",
     "chart-leaves-a-node-open": "deploy/test_chart_recovery.py::test_a_reset_opens_one_node_and_closes_it",
+    "trusts-a-missing-receipt": "node/controller/test_at_most_once.py::test_old_receipts_are_dropped[RECEIPTS_MAX]",
+    "repeats-unchecked-below-level-6": "node/controller/test_at_most_once.py::test_a_retry_undoes_nothing[user-5]",
     "decides-a-repeated-request-again": "node/controller/test_attempts.py::test_a_slow_controller_decides_each_request_once[6.0]",
     "leaves-an-assignment-uneven": (
         "coordinators/test_consumer_groups.py::test_heartbeats_continue_an_assignment_that_has_reached_its_limit"
