@@ -13,19 +13,21 @@ from quorumlog.metadata.configs.share import (
     ShareConfig,
 )
 from quorumlog.metadata.configs.tenant import RETENTION_MAX
-from quorumlog.metadata.features.deduplication import WINDOW
+from quorumlog.metadata.features.deduplication import BY_CONTENT, CONTENT_COMPARISON, WINDOW
 from quorumlog.metadata.features.delays import DELAY_ENABLE
+from quorumlog.metadata.levels import QUEUES
 from quorumlog.wire.codes import ErrorCode
 from quorumlog.wire.ids import TopicPartition
 from quorumlog.wire.interventions import REPLAYED_RECORDS_MAX
 
 from .configs import Configs, Resource, Settings, values_of
 from .errors import InvalidInput, PartialFailure, Refused
+from .features import Features
 from .groups import Groups
 from .needed import KEEPING_ALL
 from .settings.properties import as_text
 from .shares import SHARE, Shares
-from .tenants import Tenants
+from .tenants import Tenant, Tenants
 from .topics import Topics
 from .transport import Transport
 
@@ -97,7 +99,9 @@ class QueueCreation:
         tenants = Tenants(self._transport, self._topics, self._configs).visible()
         tenant = next((candidate for candidate in tenants if name.startswith(candidate.prefix)), None)
         longest_ms = int((tenant.limits if tenant else {}).get(RETENTION_MAX, 2**63 - 1))
-        of_jobs: Values = {**UNLIMITED, RETENTION: min(RETENTION_MS, longest_ms), WINDOW.name: WINDOW_MS, **self._of_topic}
+        level = Features(self._transport).level()
+        deduplication = _deduplication(level, tenant)
+        of_jobs: Values = {**UNLIMITED, RETENTION: min(RETENTION_MS, longest_ms), **deduplication, **self._of_topic}
         letters_ms = min(2 * max(int(of_jobs[RETENTION]), RETENTION_MS), longest_ms)
         of_letters: Values = {**KEEPING_ALL, **UNLIMITED, RETENTION: letters_ms, TAKES_DEAD_LETTERS: True}
 
@@ -126,6 +130,7 @@ class QueueCreation:
                 self._configure_group(of_group)  # before a new topic exists, so that no worker begins at its end
 
         self._complete_topic(of_jobs)
+        self._warn_of_dropped_jobs(level)
         self._transport.persist(lambda: self._store_positions(name))
         if self._of_group and not (exists and has_topic):  # a worker may have created the queue meanwhile, with the defaults
             self._configs.alter(Resource.group(name), self._of_group)
@@ -166,7 +171,7 @@ class QueueCreation:
         """Check that an existing topic can become the queue's. It must not be configured or read for another purpose."""
         resource = Resource.topic(self._name)
         settings = self._configs.describe(resource)
-        needed = {key: value for key, value in wanted.items() if key != WINDOW.name}
+        needed = {key: value for key, value in wanted.items() if key not in (WINDOW.name, BY_CONTENT.name)}
         if _differing(values_of(settings), needed) and not self._has_other_readers():
             needed = {key: value for key, value in needed.items() if key in _stated(settings)}
         _check_same(resource, values_of(settings), needed)
@@ -183,6 +188,8 @@ class QueueCreation:
         resource = Resource.topic(self._name)
         settings = self._configs.describe(resource)
         missing = {key: value for key, value in wanted.items() if key not in _stated(settings)}
+        if WINDOW.name not in missing:  # the user has asked for deduplication by event id, or for none
+            missing.pop(BY_CONTENT.name, None)
         if not 0 <= int(values_of(settings)[RETENTION]) <= int(wanted[RETENTION]):
             missing.pop(RETENTION, None)
         is_ordered = "share.ordering" in self._of_group  # more partitions would move keys away from their waiting jobs
@@ -205,6 +212,18 @@ class QueueCreation:
         count = len(self._topics.describe(self._name).partitions)
         if self._partitions not in (None, count):
             log.warning("queue %r keeps its number of partitions: %d, not %d", self._name, count, self._partitions)
+
+    def _warn_of_dropped_jobs(self, level: int) -> None:
+        """Log a warning if the queue compares only event ids, and its user may not have asked for that."""
+        resource = Resource.topic(self._name)
+        settings = self._configs.describe(resource)
+        if values_of(settings).get(WINDOW.name) == str(WINDOW_MS) and BY_CONTENT.name not in _stated(settings):
+            log.warning(
+                "queue %r drops a job whose event-id it knows, even with other content. To drop only retries, %srun `%s`",
+                self._name,
+                f"upgrade to level {CONTENT_COMPARISON.level} and " if level < CONTENT_COMPARISON.level else "",
+                _command(resource, {BY_CONTENT.name: "true"}),
+            )
 
     def _dead_letter_topic(self, name: str, tenant_prefix: str) -> str:
         """Return the name for the queue's dead-letter topic.
@@ -300,6 +319,19 @@ class QueueCreation:
         except PartialFailure as failure:
             if failure.code is not ErrorCode.non_empty_group:  # a worker that has joined begins at the start, too
                 raise next(iter(failure.errors.values())) from None
+
+
+def _deduplication(level: int, tenant: Tenant | None) -> Values:
+    """Return the settings with which a new queue drops retries.
+
+    A cluster that cannot compare contents gets the queues of its own version: without a window at level 4, with one at level 5.
+    """
+    if level <= QUEUES:
+        return {}
+    requested_ms = int(tenant.defaults.get(WINDOW.name, 0)) if tenant else 0
+    if requested_ms or level < CONTENT_COMPARISON.level:
+        return {WINDOW.name: max(requested_ms, WINDOW_MS)}
+    return {WINDOW.name: WINDOW_MS, BY_CONTENT.name: True}
 
 
 def _stated(settings: Settings) -> set[str]:

@@ -197,7 +197,9 @@ class Appender:
             batch = InspectedBatch(records, read_header(records), config)
             if self._log.derived.dedup is not None:
                 with suppress(BatchError):  # too many headers to search them for an event id
-                    batch.events = events_of(records, batch.header, self._settings.decompressed_bytes_max)
+                    batch.events = events_of(
+                        records, batch.header, self._settings.decompressed_bytes_max, by_content=config.quorumlog_dedup_by_content
+                    )
         is_large = sum(len(item.body) for item in entry.items) > config.max_message_bytes // 2
         return self._write_entry(entry, batch, now, wall_ms, is_compressed=is_large)
 

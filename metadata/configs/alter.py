@@ -15,6 +15,8 @@ from ..draft import Draft
 from ..elections import change_between, elect_missing_leaders
 from ..features.assignment_intervals import ASSIGNMENT_INTERVALS
 from ..features.conflicts import SWITCHES_OF_BROKERS, check_features
+from ..features.declaration import TopicView
+from ..features.deduplication import BY_CONTENT, WINDOW
 from ..features.delays import CANCEL_BY_KEY
 from ..features.shares import JOB_QUEUES, PAUSES_AND_PURGES, SHARE_GROUPS
 from ..features.streams import STREAMS_GROUPS
@@ -111,6 +113,9 @@ def _alter(draft: Draft, resource: ResourceChanges, times_named: int) -> None:
         if value != current_values.get(change.key):
             draft.add(ConfigRecord(resource.kind, resource.name, change.key, value))
     if resource.kind is ResourceKind.TOPIC:
+        if WINDOW.name in keys and BY_CONTENT.name not in keys and TopicView(before, resource.name, {}).value(BY_CONTENT):
+            # A window alone asks for deduplication by event id, also on a queue.
+            draft.add(ConfigRecord(resource.kind, resource.name, BY_CONTENT.name, "false"))
         enforce_tenant_policy(draft, before, resource.name)
     draft.check_features(before, _topics_concerned(draft.image, resource, keys))
     _on_changed(draft, before, resource)

@@ -5,7 +5,7 @@ Change here: add a declaration to the list.
 
 from .assignment_intervals import ASSIGNMENT_INTERVALS
 from .compaction import COMPACTION
-from .deduplication import DEDUPLICATION
+from .deduplication import CONTENT_COMPARISON, DEDUPLICATION
 from .delays import CANCELLATIONS_BY_KEY, DELAYS
 from .growth import ORDERED_GROWTH
 from .internal import INTERNAL
@@ -34,6 +34,7 @@ FEATURES = (
     JOB_QUEUES,
     SUBSCRIPTION_ADDITIONS,
     SHARE_GROUPS,
+    CONTENT_COMPARISON,  # after job queues, which use it
     STREAMS_GROUPS,
     TENANTS,
     TENANT_LIMITS,

@@ -1,9 +1,9 @@
 """Declares deduplication: a partition drops a record whose event id it has seen."""
 
-from ..configs.setting import int_setting, long_setting
+from ..configs.setting import flag_setting, int_setting, long_setting
 from ..levels import FIRST
 from .core import TOPICS
-from .declaration import Declaration, Switch
+from .declaration import Declaration, Downgrade, Switch, topics_with
 from .state_kind import CopyOutcome, Handling, StateKind
 
 WINDOW = long_setting(
@@ -27,10 +27,17 @@ SETTINGS = (
     ),
 )
 
+BY_CONTENT = flag_setting(
+    "quorumlog.dedup.by.content",
+    False,
+    "Whether a record with a known event-id is dropped only if its key, value and headers are the same, too. New queues have it. "
+    "A request that sets quorumlog.dedup.window.ms without naming this setting switches it off.",
+)
+
 _OF_RECORDS = Handling(CopyOutcome.INCLUDED, "those of the records that arrive")
 EVENT_IDS = StateKind(
     name="event ids",
-    stored_in=tuple(setting.name for setting in SETTINGS),
+    stored_in=tuple(setting.name for setting in (*SETTINGS, BY_CONTENT)),
     needs=(TOPICS,),
     mirror=_OF_RECORDS,
     bucket=Handling(CopyOutcome.INCLUDED, "except those of records that a tiered topic has deleted"),
@@ -46,5 +53,16 @@ DEDUPLICATION = Declaration(
     state=None,
     conflicts={},
     downgrade=None,
+    state_kinds=(EVENT_IDS,),
+)
+
+CONTENT_COMPARISON = Declaration(
+    name="deduplication by content",
+    level=6,
+    settings=(BY_CONTENT,),
+    switch=Switch(f"{BY_CONTENT.name}=true", lambda topic: bool(topic.value(BY_CONTENT)), {}),
+    state=None,
+    conflicts={},
+    downgrade=Downgrade(topics_with(BY_CONTENT), f"to compare only event ids, remove {BY_CONTENT.name} from the topics"),
     state_kinds=(EVENT_IDS,),
 )

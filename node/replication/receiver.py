@@ -302,7 +302,8 @@ class ReplicaReceiver:
                     continue
                 event_ids = None
                 if records and partition.log.derived.dedup is not None:
-                    event_ids = fetched_ids_if_small(records, partition.settings.decompressed_bytes_max)
+                    by_content = partition.log.derived.dedup.by_content
+                    event_ids = fetched_ids_if_small(records, partition.settings.decompressed_bytes_max, by_content=by_content)
                     if event_ids is None:
                         raise _Interrupted(sections[index:])
                 if self._apply(partition, section, records, event_ids, wall_ms):
@@ -319,7 +320,9 @@ class ReplicaReceiver:
             partition = self._partitions.get(section.handle)
             event_ids = None
             if partition is not None and partition.dedup is not None:
-                event_ids = await self._run_in_thread(partial(fetched_ids, records, partition.settings.decompressed_bytes_max))
+                bytes_max = partition.settings.decompressed_bytes_max
+                read_ids = partial(fetched_ids, records, bytes_max, by_content=partition.dedup.by_content)
+                event_ids = await self._run_in_thread(read_ids)
             partition = self._partitions.get(section.handle)
             if partition is not None and self._apply(partition, section, records, event_ids, self._clock.wall_ms()):
                 self._end_round({partition: records.nbytes})

@@ -27,6 +27,7 @@ from quorumlog.wire.values import Value
 
 from ..keys import Keys
 from ..log.part import DiscardPoint, StoredBatch
+from .content import hash_content
 from .event_ids import ID_BYTES, EventIds, LearnedPeriod, Pair, hashed, scoped
 
 VERSION = 1
@@ -41,7 +42,7 @@ class Events(Value, frozen=True):
     data: bytes
     # For each record: offset delta, event id, start and end in `data`. Empty if no record can have an event id.
     marked: list[Marked]
-    ids: list[bytes | None]  # the hash of each one's event id, with its scope
+    ids: list[bytes | None]  # the hash of each one's event id, with its scope or its content
     unscoped: dict[bytes, bytes]  # for those of `ids` that have a scope: the hash without it
 
 
@@ -56,6 +57,7 @@ class Dedup:
         self._keys = keys
         self.ids = EventIds(window_ms=window_ms, ids_max=ids_max)
         self.decompressed_bytes_max = decompressed_bytes_max
+        self.by_content = False  # the topic's `quorumlog.dedup.by.content`
         self.dropped = 0  # duplicates that this leader has dropped
         # The offsets of the stored chunks, in rising order.
         self._chunks = deque(keys.number_of(key) for key, _ in store.scan(*_range(keys)))
@@ -80,8 +82,10 @@ class Dedup:
 
         A batch that cannot be read has none: the leader refuses such a batch when it reads its ids.
         """
+        if not may_have_ids(stored.header):
+            return []
         try:
-            return ids_in(stored.read(), stored.header, self.decompressed_bytes_max) if may_have_ids(stored.header) else []
+            return ids_in(stored.read(), stored.header, self.decompressed_bytes_max, by_content=self.by_content)
         except BatchError:
             return []
 
@@ -163,8 +167,9 @@ def reconfigure_dedup(
             forget_saved(store, keys)
         return None
     if current is None:
-        return Dedup(store, keys, window_ms=window_ms, ids_max=ids_max, decompressed_bytes_max=decompressed_bytes_max)
+        current = Dedup(store, keys, window_ms=window_ms, ids_max=ids_max, decompressed_bytes_max=decompressed_bytes_max)
     current.ids.resize(window_ms=window_ms, ids_max=ids_max)
+    current.by_content = config.quorumlog_dedup_by_content
     return current
 
 
@@ -184,8 +189,12 @@ def may_have_ids(header: BatchHeader) -> bool:
     return not header.attributes & (TRANSACTIONAL | CONTROL) and header.record_count > 0
 
 
-def events_of(batch: Buffer, header: BatchHeader, bytes_max: int) -> Events:
-    """Decompress a batch, and hash the event id of each record. Safe to call from any thread. Raises BatchError."""
+def events_of(batch: Buffer, header: BatchHeader, bytes_max: int, *, by_content: bool = False) -> Events:
+    """Decompress a batch, and hash the event id of each record. Safe to call from any thread. Raises BatchError.
+
+    With `by_content`, the hash covers the whole record, unless it has the header of a scope: its sender has asked for an
+    idempotency key.
+    """
     if header.record_count > RECORDS_MAX:
         raise BatchError(f"{header.record_count} records in a batch; at most {RECORDS_MAX} are read")
     data = bytes(decompress(header.compression, memoryview(batch)[HEADER_SIZE : header.size], bytes_max=bytes_max))
@@ -197,12 +206,19 @@ def events_of(batch: Buffer, header: BatchHeader, bytes_max: int) -> Events:
             if scope and (plain_id := ids[index]):
                 ids[index] = scoped_id = scoped(plain_id, scope)
                 unscoped[scoped_id] = plain_id
+    for index, (_, _, start, _) in enumerate(marked if by_content else ()):
+        if event_hash := ids[index]:
+            content_hash, has_scope = hash_content(data, start)
+            if has_scope:
+                unscoped[event_hash] = content_hash
+            else:
+                ids[index] = content_hash
     return Events(data, marked, ids, unscoped)
 
 
-def ids_in(batch: Buffer, header: BatchHeader, bytes_max: int) -> list[Pair]:
+def ids_in(batch: Buffer, header: BatchHeader, bytes_max: int, *, by_content: bool = False) -> list[Pair]:
     """Return the hashed event ids of a stored batch, with their offsets. Raises BatchError."""
-    events = events_of(batch, header, bytes_max)
+    events = events_of(batch, header, bytes_max, by_content=by_content)
     return [
         (event_id, header.base_offset + record[0]) for record, event_id in zip(events.marked, events.ids, strict=True) if event_id
     ]

@@ -93,6 +93,7 @@ def test_without_a_redelivery_only_the_queue_gets_a_copy(cluster, admin, event):
         admin.logs.wait_for_compaction("jobs", admin.logs.compact("jobs"))
     elif event == "downgrade":
         admin.configs.alter(Resource.group("jobs"), dict.fromkeys(QUEUE_SETTINGS))
+        admin.configs.alter(Resource.topic("jobs"), {"quorumlog.dedup.by.content": None})
         run(cluster, "features", "downgrade", 3, "--yes")
     assert "would replay 1 record to jobs" in replay(cluster, "--dry-run", status=1)
     text = replay(cluster, status=1)

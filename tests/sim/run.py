@@ -8,7 +8,7 @@ from dataclasses import dataclass, field, replace
 
 from tests.sim.clients.access_plan import draw_access
 from tests.sim.clients.compaction_plan import OFFSETS_TOPIC, draw_compacted, draw_compaction_settings
-from tests.sim.clients.dedup_plan import draw_events, with_scopes
+from tests.sim.clients.dedup_plan import draw_events, with_contents, with_scopes
 from tests.sim.clients.deletion_plan import with_deletions
 from tests.sim.clients.group_plan import draw_group_settings, draw_groups, draw_growing, draw_produced
 from tests.sim.clients.plan import ClientPlan, Op, WorkloadPlan
@@ -165,7 +165,7 @@ def draw_dedup_plan(seed: int) -> Plan:
 
 def draw_scoped_dedup_plan(seed: int) -> Plan:
     plan = draw_dedup_plan(seed)
-    return replace(plan, workload=with_scopes(plan.workload))
+    return replace(plan, workload=with_scopes(plan.workload) if seed % 3 else with_contents(plan.workload))
 
 
 def draw_delays_plan(seed: int) -> Plan:

@@ -35,9 +35,10 @@ class KeyedRecord(NamedTuple):
     scope: bytes | None
     digest: bytes
 
-    @property
-    def headers(self) -> Headers:
-        return [(EVENT_ID, self.event_id), *([(EVENT_SCOPE, self.scope)] if self.scope else [])]
+    def headers_for(self, target: ProduceTarget) -> Headers:
+        """Return the record's headers for this topic. An empty scope makes a queue compare only the key, as other topics do."""
+        has_scope = self.scope or target.compares_content
+        return [(EVENT_ID, self.event_id), *([(EVENT_SCOPE, self.scope or b"")] if has_scope else [])]
 
 
 class Original(NamedTuple):

@@ -25,6 +25,7 @@ from .failures import GatewayError
 
 EVENT_ID = "event-id"
 WINDOW = "quorumlog.dedup.window.ms"
+BY_CONTENT = "quorumlog.dedup.by.content"
 TOPIC_AGE_S = 2.0
 TOPICS_MAX = 1_000
 DELIVERY_S = 30.0  # longer than a failover
@@ -61,6 +62,11 @@ class ProduceTarget:
     @property
     def deduplicates(self) -> bool:
         return self.window_s > 0
+
+    @property
+    def compares_content(self) -> bool:
+        """Whether the topic drops a record without a scope only if its content is repeated, too."""
+        return (self.settings or {}).get(BY_CONTENT, "").lower() == "true"
 
     @property
     def window_s(self) -> float:

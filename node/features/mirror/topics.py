@@ -9,6 +9,7 @@ from quorumlog.metadata.configs.mirror import RUNNING, state_of
 from quorumlog.metadata.configs.topic import TOPIC_SETTINGS
 from quorumlog.metadata.features import tiering
 from quorumlog.metadata.features.declaration import TopicView
+from quorumlog.metadata.features.deduplication import BY_CONTENT, CONTENT_COMPARISON
 from quorumlog.metadata.features.delays import DELAY_ENABLE, DELAY_MAX
 from quorumlog.metadata.features.schemas import STRATEGY_SETTINGS, VALIDATION
 from quorumlog.metadata.growth import GROWTH, Step, parse_steps, steps_of, steps_text, truncated_steps
@@ -98,6 +99,9 @@ async def _followed(now: Round, topic: str, values: Mapping[str, str]) -> dict[s
             setting = TOPIC_SETTINGS[key]
             if setting in STRATEGY_SETTINGS and values[key] not in setting.choices:
                 now.differences.append(f"topic {topic}: {key} is not copied, because its class runs only at the source")
+            elif key == BY_CONTENT.name and now.image.level < CONTENT_COMPARISON.level:
+                if setting.value_of(values[key]):
+                    now.differences.append(f"topic {topic}: {key} is not copied below level {CONTENT_COMPARISON.level}")
             elif (value := followed_value(key, values[key])) is not None:
                 configs[key] = value
     if steps := parse_steps(configs.get(GROWTH, "")):

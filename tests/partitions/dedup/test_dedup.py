@@ -544,3 +544,23 @@ def test_scopes_keep_equal_ids_apart_also_after_they_were_read_again() -> None:
     assert [send(partition, b"2", scope) for scope in (None, b"ann", None)] == [(2, False), (2, True), (2, False)]
     batches = zip(stored(partition), headers(partition), strict=True)
     assert dict(pair for (_, _, data), header in batches for pair in ids_in(data, header, 1 << 20)) == remembered(partition)
+
+
+def test_a_topic_that_compares_contents_drops_only_retries() -> None:
+    partition = Host(config=replace(DEDUP, quorumlog_dedup_by_content=True)).leader()
+    job = Record(0, 1000, b"k", b"v", (("event-id", b"1"), ("task", b"mail")))
+    retries = [
+        replace(job, timestamp=2000),
+        replace(job, headers=job.headers[::-1]),
+        *(
+            replace(job, headers=(*job.headers, (name, b"7")))
+            for name in ("traceparent", "delayed-until", "quorumlog-event-scope")
+        ),
+    ]
+    others = [
+        *(replace(job, key=key, value=value) for key, value in ((b"kv", b""), (b"kv", None), (None, b"v"), (b"k", b"w" * 200))),
+        replace(job, headers=(("event-id", b"1"), ("task", b"invoice"))),
+        replace(job, headers=(("event-id", b"2"), ("task", b"mail"))),
+    ]
+    assert {put(partition, build_batch([record])).base_offset for record in (job, *retries)} == {0}
+    assert [put(partition, build_batch([record])).base_offset for record in others * 2] == [1, 2, 3, 4, 5, 6] * 2

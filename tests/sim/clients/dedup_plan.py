@@ -37,6 +37,18 @@ def with_scopes(plan: WorkloadPlan) -> WorkloadPlan:
     return replace(plan, ops=tuple(replace(op, value=" ".join(map(renamed, op.value.split()))) for op in plan.ops))
 
 
+def with_contents(plan: WorkloadPlan) -> WorkloadPlan:
+    """The topics compare contents. Three events share an id, and differ in their value: ID#CONTENT. Nothing is drawn."""
+
+    def renamed(event: str) -> str:
+        shared, content = divmod(int(event.removeprefix("e")), 3)
+        return f"c{shared}#{content}"
+
+    topics = tuple(replace(topic, configs={**topic.configs, "quorumlog.dedup.by.content": "true"}) for topic in plan.topics)
+    ops = tuple(replace(op, value=" ".join(map(renamed, op.value.split())), payload_bytes=0) for op in plan.ops)
+    return replace(plan, topics=topics, ops=ops)
+
+
 def _draw_topic(rng: random.Random, name: str, nodes: int) -> TopicPlan:
     configs = {"quorumlog.dedup.window.ms": WEEK_MS, "compression.type": rng.choice(("producer", "producer", "zstd"))}
     return TopicPlan(name, rng.choice((1, 1, 2)), min(nodes, 3), configs)

@@ -400,8 +400,8 @@ class Producer:
 
 
 def _event_headers(event: str) -> tuple[tuple[str, bytes], ...]:
-    """Of ID, or of ID@SCOPE."""
-    return tuple(zip(("event-id", "quorumlog-event-scope"), event.encode().split(b"@"), strict=False))
+    """Of ID, ID@SCOPE or ID#CONTENT."""
+    return tuple(zip(("event-id", "quorumlog-event-scope"), event.partition("#")[0].encode().split(b"@"), strict=False))
 
 
 def _keyed(index: int, timestamp: int, value: str, batch: Batch) -> Record:

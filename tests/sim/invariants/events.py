@@ -1,6 +1,9 @@
 """Topics that drop events which come again."""
 
+from quorumlog.partitions.dedup.content import hash_content
 from quorumlog.partitions.dedup.event_ids import hashed, scoped
+from quorumlog.wire.batches import HEADER_SIZE
+from quorumlog.wire.records.record import Record, build_batch
 
 from .copies import Copy
 from .ledger import event_of
@@ -54,7 +57,7 @@ class EventsOnce(Invariant):
         start = copy.stand.log_start
         held = {one: offset for one, offset in dedup.ids.since(0)[1] if offset >= start}
         there = {
-            _hash_of(event): record.offset
+            (_content_hash(record) if b"#" in event else _hash_of(event)): record.offset
             for number, header in enumerate(copy.headers)
             if header.next_offset > start  # the files of earlier ones may be deleted
             for record in copy.records_of(number)
@@ -66,6 +69,10 @@ class EventsOnce(Invariant):
 
     def _name(self, topic_id: object) -> str:
         return next((name for name, ids in self._model.ids_of_topic.items() if topic_id in ids), str(topic_id))
+
+
+def _content_hash(record: Record) -> bytes:
+    return hash_content(build_batch([record]), HEADER_SIZE)[0]
 
 
 def _hash_of(event: bytes) -> bytes:

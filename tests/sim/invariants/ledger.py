@@ -47,7 +47,9 @@ class Ledger:
 
 
 def event_of(record: Record) -> bytes | None:
-    """ID, or ID@SCOPE."""
+    """ID, ID@SCOPE or ID#CONTENT."""
     headers = dict(record.headers)
     event_id, scope = headers.get("event-id"), headers.get("quorumlog-event-scope")
+    if event_id and record.value and record.value.startswith(event_id + b"#"):
+        return record.value
     return event_id + b"@" + scope if event_id and scope else event_id

@@ -80,6 +80,14 @@ DEDUP: tuple[Mutant, ...] = (
         judge="dedup",
     ),
     Mutant(
+        name="compares-no-values",
+        breaks="On a topic that compares contents, events with the same id and different values are both stored.",
+        needs="Two such events in one partition.",
+        edits=(edit("quorumlog.partitions.dedup.content:hash_content", ("data[key_at:headers_at]", "bytes()")),),
+        seeds=10,
+        judge="dedup",
+    ),
+    Mutant(
         name="returns-only-empty-batches",
         breaks="A consumer gets a placeholder instead of a response with only empty batches, on which some clients fail.",
         needs="A consumer at the end of the log, and a batch of duplicates from an idempotent producer.",

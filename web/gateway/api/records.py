@@ -59,7 +59,7 @@ async def produce_body(
     target = await target_of(caller, topic, () if partition is None else [partition])
     if idempotency_key is not None:
         keyed = KeyedRecord(_checked_key(idempotency_key, target), await caller.originals.scope(), digest_of(record_key, value))
-        headers += keyed.headers
+        headers += keyed.headers_for(target)
         caller.originals.check_remembered(target, keyed)
         if partition is None:  # each partition has its own event ids
             partition = MURMUR2.partition(keyed.event_id if record_key is None else record_key, len(target.topic.partitions))

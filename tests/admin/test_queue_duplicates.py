@@ -1,0 +1,70 @@
+"""A queue drops retries. It drops another job with the same event id only on request."""
+
+import httpx2
+import pytest
+
+from quorumlog.admin import Admin
+from quorumlog.admin.configs import Resource
+from quorumlog.admin.errors import Refused
+from quorumlog.admin.features import Direction
+from quorumlog.testing import Cluster
+from tests.cli.queueing import send
+from tests.cli.test_share_groups import run
+
+pytestmark = pytest.mark.slow
+WINDOW, BY_CONTENT = "quorumlog.dedup.window.ms", "quorumlog.dedup.by.content"
+
+
+def stored_jobs(cluster, queue):
+    for job in ("mail", "invoice", "mail"):
+        send(cluster, queue, job, headers={"event-id": "order-1"})
+    return [record.value.decode() for record in cluster.records(queue)]
+
+
+def test_a_queue_and_its_restored_backup_drop_only_retries(tmp_path):
+    with Cluster(nodes=1) as origin, Cluster(nodes=1) as restored:
+        assert stored_jobs(origin, origin.create_queue("jobs")) == ["mail", "invoice"]
+        origin.create_queue("empty")
+        run(origin, "backup", "create", str(tmp_path / "backup"))
+        run(restored, "backup", "restore", str(tmp_path / "backup"))
+        assert [job.value for job in restored.records("jobs")] == [b"mail", b"invoice"]
+        assert stored_jobs(restored, "empty") == ["mail", "invoice"]
+
+
+def test_a_window_that_the_user_sets_compares_only_event_ids():
+    settings = {"authorization": "acl", "super_users": "User:ANONYMOUS"}
+    with Cluster(nodes=1, settings=settings) as cluster, Admin(cluster.bootstrap_servers) as admin:
+        admin.topics.create("before", configs={WINDOW: 60_000})
+        admin.tenants.create("shop", defaults={WINDOW: "60000"})
+        for name in ("before", "after", "both", "shop.jobs"):
+            admin.queues.create(name)
+        admin.configs.alter(Resource.topic("after"), {WINDOW: 86_400_000})
+        admin.configs.alter(Resource.topic("both"), {WINDOW: 60_000, BY_CONTENT: True})
+        for name in ("before", "after", "shop.jobs"):
+            assert stored_jobs(cluster, name) == ["mail"], name
+        assert stored_jobs(cluster, "both") == ["mail", "invoice"]
+
+
+def test_the_queues_of_lower_levels_keep_their_behaviour(caplog):
+    with Cluster(nodes=1) as cluster, Admin(cluster.bootstrap_servers) as admin:
+        for level in (5, 4):
+            admin.features.update(level, Direction.SAFE_DOWNGRADE)
+            admin.queues.create(f"of-{level}")
+        admin.features.update(6, Direction.UPGRADE)
+        assert stored_jobs(cluster, cluster.create_queue("of-4")) == ["mail", "invoice", "mail"]
+        assert stored_jobs(cluster, cluster.create_queue("of-5")) == ["mail"]
+        admin.configs.alter(Resource.topic("of-5"), {BY_CONTENT: True})
+        assert "invoice" in stored_jobs(cluster, cluster.create_queue("of-5"))
+        assert caplog.text.count(f"--set {BY_CONTENT}=true") == 2
+        with pytest.raises(Refused, match=f"{BY_CONTENT}.* of-5"):
+            admin.features.update(5, Direction.SAFE_DOWNGRADE)
+
+
+def test_an_idempotency_key_identifies_a_job_whatever_its_headers_are(quorumlog, quorumlog_gateway):
+    queue = quorumlog.create_queue()
+    with httpx2.Client(base_url=quorumlog_gateway, headers={"Idempotency-Key": "17"}, trust_env=False, timeout=60) as client:
+        statuses = [
+            client.post(f"/topics/{queue}/records?header=attempt={attempt}", content=job).status_code
+            for attempt, job in enumerate(("mail", "mail", "invoice"))
+        ]
+    assert (statuses, [job.value for job in quorumlog.records(queue)]) == ([200, 200, 422], [b"mail"])
