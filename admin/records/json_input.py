@@ -53,9 +53,7 @@ def lines_or_values(source: Input, *, needs_objects: bool, keeps_blank: bool, no
     if (is_unfinished and following) or (has_objects and needs_objects) or is_saved_array or has_preface:
         yield from values_in(source, lines)
         return
-    if has_objects and is_whole_file:
-        raise _ambiguous(first.name, "this array can be one record or several")
-    if has_objects and not source.size:
+    if has_objects and (is_whole_file or not source.size):
         notify(f"{first.name} is sent as one record; --input json-values sends each element of an array as a record")
 
     may_be_log = not (source.size or is_named_json or needs_objects)

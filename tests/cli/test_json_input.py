@@ -82,7 +82,6 @@ def test_a_file_becomes_whole_values(produce, words, content, expected):
         ("a.txt", "[{'id': 1},\n {'id': 2}]", "line 1 is not JSON"),
         ("a.txt", b'[1,\n"M\xfcller"]', "line 2: the byte 0xfc"),
         ("a.txt", INDENTED * 2, "line 8: another value follows"),
-        ("a.txt", json.dumps(ORDERS), "one record or several"),
         ("a.json", f"// orders\n{INDENTED}", "line 1 is not JSON: comments"),
         ("a.txt", f"```json\n{INDENTED}\n```", "line 1 is not JSON: remove the fence"),
         ("a.jsonl", '{"id": 1}\n{"id":', "line 2 is not JSON"),
@@ -128,3 +127,10 @@ def test_an_array_from_a_pipe_is_held_within_limits(monkeypatch, limit, message)
     monkeypatch.setattr(json_input, limit, 5)
     with pytest.raises(InvalidInput, match=message):
         next(piped(io.BytesIO(b'[1,\n{"id": 2}]')))
+
+
+@pytest.mark.slow
+def test_a_text_file_with_an_array_in_one_line_is_one_record(produce):
+    result, values = produce("a.txt", json.dumps(ORDERS))
+    assert (result.exit_code, list(map(json.loads, values))) == (0, [ORDERS])
+    assert "is sent as one record" in result.output
