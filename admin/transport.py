@@ -343,7 +343,7 @@ class Transport:
                 yield connection
         except NodeUnavailable as error:
             is_unproven = address not in self._reached and address not in self.servers.addresses.split(",")
-            if is_unproven and error.finding in (ConnectionProblem.SILENT, ConnectionProblem.FOREIGN):
+            if is_unproven and error.finding in (ConnectionProblem.SILENT, ConnectionProblem.CLOSING, ConnectionProblem.FOREIGN):
                 error.args = (f"{error}; node {node} advertises this address: if it is running, {REMEDY}",)
             if self._contact is not None and self._contact.address == address:
                 self._contact = None

@@ -17,7 +17,7 @@ DESTRUCTIVE_FLAGS = ("deny", "replace", "truncate")  # of the commands `create`,
 
 
 def check_choice(context: click.Context, default: DefaultCluster) -> None:
-    """Say which cluster the command uses, and raise ClickException if it could destroy something in either of two."""
+    """Say which cluster the command uses, and raise UsageError if it could destroy something in either of two."""
     if _has_own_target(context):
         return
     chosen, other = default.chosen, default.other
@@ -26,7 +26,7 @@ def check_choice(context: click.Context, default: DefaultCluster) -> None:
             notify(f"using {chosen}")
         return
     if _is_destructive(context) and _applies_to(other, context):
-        raise click.ClickException(_refusal(chosen, other))
+        raise click.UsageError(_refusal(chosen, other), context)
     notify(f"using {chosen}, not {other}")
 
 

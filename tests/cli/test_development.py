@@ -169,7 +169,7 @@ def test_with_two_clusters_commands_name_theirs_and_destroy_nothing_on_a_guess(m
             "users create ann --replace",
         ):
             refused = run(*line.split(), "--yes")
-            assert refused.exit_code == 1 and f"-b {standard}\n" in refused.stderr, (line, refused.output)
+            assert refused.exit_code == 2 and f"-b {standard}\n" in refused.stderr, (line, refused.output)
         assert "would delete" in must("topics", "delete", "orders", "--dry-run")
         must("topics", "delete", "only-here")  # it can mean only one cluster
         assert cluster.topics() == ["orders"]
