@@ -3,7 +3,7 @@
 from tests.compose.stack import Stack
 
 WINDOW_S = 20  # two intervals of the check
-# Prints the CPU seconds of the node's process, and those of everything else in its container: the check, and Docker's start of it.
+# Prints the CPU seconds of the node's process, and those of the rest of its container: the check, and Docker's start of it.
 MEASUREMENT = f"""
 import pathlib, time, psutil
 

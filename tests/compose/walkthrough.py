@@ -79,7 +79,8 @@ def follow_page(page: str, compose: Path, events: Path) -> None:
         cleanup.callback(os.close, terminal)
         try:
             follow((clone / page).read_text(), clone, {}, Shell(launcher, stdin=terminal, timeout_s=PAGE_TIMEOUT_S))
-            print((clone / "output.txt").read_text(), flush=True)
+            lines = (clone / "output.txt").read_text().splitlines()
+            print(*(line for line in lines if "\x1b[2K" not in line), sep="\n", flush=True)  # without progress bars
         except BaseException:
             script = "docker-compose logs --tail=40; docker-compose down -v --remove-orphans; .venv/bin/quorumlog local down"
             subprocess.run([*launcher, "sh", "-c", script], cwd=clone, check=False, timeout=180)

@@ -41,6 +41,7 @@ def wrong_in_sentences(text: str) -> dict[str, str]:
 
 
 def commands_of(line: str) -> Iterator[list[str]]:
+    line = line.replace('"$@"', COMPUTED).removeprefix("quorumlog() {")  # a shell function that passes on its arguments
     lexer = shlex.shlex(
         re.sub(r"\$\((?!quorumlog)[^()]*\)", "VALUE", line).replace(" 2>", " >"), posix=True, punctuation_chars="|&;()<>"
     )
