@@ -6,6 +6,7 @@ python -m tests.sim.test_requests 1..500     more seeds than the test runs
 import asyncio
 import random
 from collections import Counter
+from dataclasses import replace
 from itertools import count
 
 import pytest
@@ -17,12 +18,14 @@ from tests.node.controller.changes import setting
 from tests.sim.drawn import finish, run_seeds
 from tests.sim.invariants.requests import GROUP, GROUP_KEY, TOPIC, TOPIC_KEY, RequestsApplyOnce
 from tests.sim.invariants.sight import Violation
+from tests.sim.plan import FAULTS_BEGIN_S, Fault
 from tests.sim.run import draw_plan
 from tests.sim.world import World
 
 SEEDS = [1, 2]
 PAUSE_S = (0.0, 0.3)
 TIMEOUT_S = 20.0
+ISOLATED_S = 4.5
 FIRST_VALUE = 45_000  # the lowest session timeout that a group may have
 
 
@@ -102,7 +105,10 @@ class AdministeredWorld(World):
 
 
 def world_of(seed: int) -> AdministeredWorld:
-    return AdministeredWorld(draw_plan(seed))
+    """In addition to the seed's faults, the controller is cut off for long, with the requests that it has."""
+    plan = draw_plan(seed)
+    isolation = Fault(FAULTS_BEGIN_S, "isolate", "controller", min(ISOLATED_S, plan.heal_at_s - FAULTS_BEGIN_S), 0.5)
+    return AdministeredWorld(replace(plan, faults=(isolation, *plan.faults)))
 
 
 def run(seed: int) -> Counter[str]:
