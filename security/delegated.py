@@ -28,9 +28,10 @@ COPIES_RECORDS = "errors.deadletterqueue.copy.record.enable"
 BALANCER_SWITCHES = (balance.DATA_ENABLE, balance.LEADERS_ENABLE, balance.RUN)
 # The settings of a mirror that decide whose data it copies.
 SOURCE_SETTINGS = (
-    *(mirror.SERVERS, mirror.IDENTITY, "sasl.username"),
+    *(mirror.SERVERS, mirror.IDENTITY, "sasl.username", "ssl.certificate.pem"),
     *("security.protocol", "ssl.ca.pem", "ssl.endpoint.identification.algorithm"),
 )
+PATTERNS = ("topics.pattern", "groups.pattern")
 LITERAL_START = re.compile(r"\^?((?:[a-zA-Z0-9_-]|\\[.-])*)(.*)", re.DOTALL)
 
 Settings = Mapping[str, str]
@@ -166,7 +167,9 @@ def _of_mirror(image: Image, resource: ResourceChanges) -> Iterator[Requirement]
     names_source = any(change.key in (mirror.SERVERS, mirror.IDENTITY) for change in resource.changes)
     if names_source or any(old.get(key) != new.get(key) for key in SOURCE_SETTINGS):
         old = {}
-    granted = set(_of_copies(image, resource.name, old)) if old else set()
+    # The prefixes of a pattern cover more than it matches, so they justify no other pattern.
+    kept = {key: value for key, value in old.items() if key not in PATTERNS or value == new.get(key)}
+    granted = set(_of_copies(image, resource.name, kept)) if kept else set()
     added = [required for required in _of_copies(image, resource.name, new) if required not in granted]
     for key in (mirror.ACLS, mirror.RULES, mirror.STANDBY):
         selects_more_acls = key == mirror.ACLS and bool(added)
@@ -180,18 +183,19 @@ def _of_copies(image: Image, name: str, settings: Settings) -> Iterator[Requirem
     groups = _names_matching(settings.get("groups.pattern", ""))
     named = [*split_list(settings.get("topics", "")), *([SCHEMAS_TOPIC] if _is_on(settings, "schemas") else [])]
     for topic, is_prefix in [*((topic, False) for topic in named), *_names_matching(settings.get("topics.pattern", ""))]:
+        reason = f"a mirror creates and writes the topics that it {'names' if topic in named else 'matches'}"
         for operation in (Operation.CREATE, Operation.WRITE):
-            yield Requirement("a mirror creates and writes its topics", operation, ResourceType.TOPIC, topic, is_prefix)
-        if groups:
-            yield Requirement("the mirror commits offsets", Operation.READ, ResourceType.TOPIC, topic, is_prefix)
+            yield Requirement(reason, operation, ResourceType.TOPIC, topic, is_prefix)
     for topic in (*split_list(settings.get(mirror.EXISTING, "")), *mirror.topics_of(image, name)):
         for operation in (Operation.WRITE, Operation.DELETE, Operation.ALTER, Operation.ALTER_CONFIGS):
             yield Requirement("the source gets control of this existing topic", operation, ResourceType.TOPIC, topic)
-        if groups:
-            yield Requirement("the mirror commits offsets", Operation.READ, ResourceType.TOPIC, topic)
     for group, is_prefix in groups:
         for operation in (Operation.READ, Operation.ALTER_CONFIGS):
             yield Requirement("the mirror copies offsets and settings", operation, ResourceType.GROUP, group, is_prefix)
+    if groups:
+        reason = "the source chooses the dead-letter topics of mirrored groups, and the owners of their subscriptions"
+        for operation in (Operation.READ, Operation.WRITE):
+            yield Requirement(reason, operation, ResourceType.TOPIC, "", is_prefix=True)
 
 
 def _names_matching(pattern: str) -> list[tuple[str, bool]]:

@@ -209,7 +209,18 @@ def test_a_mirror_needs_the_permissions_for_what_a_change_adds():
         await node.check_needs([], {"topics": "b"}, MIRROR, operation=3)
         await node.check_needs(on("_schemas", "CREATE WRITE"), {"schemas": "true"}, MIRROR)
         await node.check_needs(on("t", "WRITE DELETE ALTER ALTER_CONFIGS"), {"topics.existing": "t", "schemas": None}, MIRROR)
-        await node.check_needs([*OF_OWNER, *on("a", "READ")], {"groups.pattern": "s"}, MIRROR)
+        await node.check_needs([CONFIGURE, READ_GROUP, *on("*", "READ WRITE")], {"groups.pattern": "s"}, MIRROR)
+
+    on_node(scenario)
+
+
+def test_an_administrators_mirror_of_acls_cannot_be_widened_by_another_user():
+    async def scenario(node):
+        narrow = {"topics.pattern": "(a|b|c)-eu", "groups.pattern": ".*-dr", "acls": "true"}
+        assert await node.alter(ROOT, SOURCE | narrow, MIRROR) == ErrorCode.none
+        await node.permit(CONFIGURE_CLUSTER)
+        for change in ({"topics.pattern": ".*"}, {"groups.pattern": ".*"}, {"topics": "b"}, {"ssl.certificate.pem": "other"}):
+            assert await node.alter(ALICE, change, MIRROR) == ErrorCode.cluster_authorization_failed, change
 
     on_node(scenario)
 
