@@ -19,6 +19,7 @@
 
 x-image: &image
   image: ${QUORUMLOG_IMAGE:-quorumlog:local}
+  build: .
 
 x-environment: &environment
   QUORUMLOG_CLUSTER_ID: ${QUORUMLOG_CLUSTER_ID:-compose}
@@ -38,6 +39,8 @@ x-node: &node
   <<: *image
   restart: unless-stopped
   stop_grace_period: 30s
+  labels:
+    quorumlog.host-address: ${QUORUMLOG_HOST_ADDRESS:-127.0.0.1}  # commands on the host find dead nodes by it
   working_dir: /tmp  # commands such as `support-bundle` write there
   depends_on:
     certs:
@@ -50,7 +53,6 @@ x-http-check: &http-check >-
 services:
   certs: # makes what is missing of the CA and the certificates for mutual TLS between the nodes, then ends
     <<: *image
-    build: .  # for all services: parallel builds of one tag fail with "image already exists"
     command: ["quorumlog", "certs", "--dir", "/certs", "--cluster-id", "${QUORUMLOG_CLUSTER_ID:-compose}", "--nodes", "1,2,3"]
     healthcheck: {disable: true}
     volumes: ["certs:/certs"]

@@ -5,7 +5,7 @@ A cluster counts from its start until it is stopped. The death of its nodes must
     standard cluster               development cluster    a command uses    it could also mean
     any                            stopped                standard
     up                             up                     standard          development
-    stopped, or never seen         up                     development
+    stopped                        up                     development
     silent, and perhaps stopped    up                     development       standard
 """
 
@@ -17,7 +17,7 @@ from pathlib import Path
 from quorumlog.admin.settings.servers import OPEN, Security
 from quorumlog.local.development import development_directory
 from quorumlog.local.layout import HOST, is_free, read_layout
-from quorumlog.local.standard_cluster import Deployment, standard_ports
+from quorumlog.local.standard_cluster import Deployment, is_compose_up, standard_ports
 
 SEEN_FILE = "standard-cluster.json"  # in the development cluster's directory: the deployment that has run beside it
 
@@ -58,7 +58,7 @@ def find_default_cluster(security: Security = OPEN, *, may_be_development: bool 
 
 
 def forget_standard_cluster() -> None:
-    """Count the standard cluster as stopped until one of its nodes is seen again."""
+    """Forget which deployment was seen at the standard ports."""
     with contextlib.suppress(OSError):
         (development_directory() / SEEN_FILE).unlink()
 
@@ -74,7 +74,7 @@ def _is_standard_up(ports: list[int]) -> bool | None:
                 deployment.write(path)
         return True
     if seen is None:
-        return False
+        return bool(is_compose_up())
     is_up = seen.is_up()
     if is_up is False:
         forget_standard_cluster()

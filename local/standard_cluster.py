@@ -18,7 +18,7 @@ from quorumlog.local.layout import DEFAULT_BASE_PORT, DEFAULT_NODE_COUNT, HOST, 
 
 PROBE_TIMEOUT_S = 1.0
 DOCKER_TIMEOUT_S = 5.0
-PROJECT_LABEL = "com.docker.compose.project"
+NODE_LABEL = f"quorumlog.host-address={HOST}"  # of the nodes in docker-compose.yml
 
 
 def standard_ports(security: Security) -> list[int]:
@@ -47,10 +47,10 @@ def _is_foreign(port: int, security: Security) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class Deployment:
-    """What runs the standard cluster: a local cluster's directory, or a project of Compose. Both are empty if it is unknown."""
+    """What runs the standard cluster: the local cluster in a directory, Compose, or with neither something unknown."""
 
     directory: str = ""
-    project: str = ""
+    is_compose: bool = False
 
     @classmethod
     def find(cls) -> "Deployment":
@@ -59,10 +59,7 @@ class Deployment:
 
         if directories := clusters_at(DEFAULT_BASE_PORT):
             return cls(directory=str(min(directories)))
-        ports = f"{DEFAULT_BASE_PORT}-{DEFAULT_BASE_PORT + DEFAULT_NODE_COUNT - 1}"
-        containers = _docker_ps("--filter", f"publish={ports}", "--format", f'{{{{.Label "{PROJECT_LABEL}"}}}} {{{{.Ports}}}}')
-        projects = [line.partition(" ")[0] for line in containers or () if f"{HOST}:" in line or "0.0.0.0:" in line]
-        return cls(project=projects[0] if projects else "")
+        return cls(is_compose=bool(is_compose_up()))
 
     @classmethod
     def read(cls, path: Path) -> "Deployment | None":
@@ -81,17 +78,25 @@ class Deployment:
         """Return whether the cluster was not stopped, although its nodes may be dead. None means that this is unknown."""
         if self.directory:
             return Path(self.directory, "cluster.json").exists()
-        if not self.project:
-            return None
-        states = _docker_ps("--all", "--filter", f"label={PROJECT_LABEL}={self.project}", "--format", "{{.Status}}")
-        return None if states is None else not all(state.startswith("Exited (0)") for state in states)
+        return is_compose_up() if self.is_compose else None
 
 
-def _docker_ps(*options: str) -> list[str] | None:
-    """Return the lines that `docker ps` prints, or None if this user cannot ask Docker."""
+def is_compose_up() -> bool | None:
+    """Return whether a node of docker-compose.yml runs, or all have died without a stop. None if this user cannot ask Docker."""
+    states = _states_of_compose_nodes()
+    if states is None:
+        return None
+    if any(state.startswith(("Up", "Restarting")) for state in states):
+        return True
+    exited = [state for state in states if state.startswith("Exited")]
+    return bool(exited) and not any(state.startswith("Exited (0)") for state in exited)
+
+
+def _states_of_compose_nodes() -> list[str] | None:
+    """Return the status of each node's container, such as "Exited (137) 2 hours ago", or None if `docker ps` fails."""
     try:
         result = subprocess.run(
-            ["docker", "ps", *options],
+            ["docker", "ps", "--all", "--filter", f"label={NODE_LABEL}", "--format", "{{.Status}}"],
             stdin=subprocess.DEVNULL,
             capture_output=True,
             text=True,

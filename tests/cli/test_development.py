@@ -44,9 +44,9 @@ def port(tmp_path, monkeypatch, run):
 
 @pytest.fixture(autouse=True)
 def docker(tmp_path_factory, monkeypatch):
-    """A fake `docker ps`, which prints the file `running` of this folder, or with --all the file `all`. It fails without them."""
+    """A fake `docker ps`, which prints the file `states` of this folder, and fails without it."""
     folder = tmp_path_factory.mktemp("docker")
-    (folder / "docker").write_text(f'#!/bin/sh\ncd {folder}\nif [ "$2" = --all ]; then cat all; else cat running; fi\n')
+    (folder / "docker").write_text(f"#!/bin/sh\ncat {folder}/states\n")
     (folder / "docker").chmod(0o755)
     monkeypatch.setenv("PATH", f"{folder}:{os.environ['PATH']}")
     return folder
@@ -138,15 +138,18 @@ def test_commands_for_another_local_cluster_do_not_reach_it(must, directory, por
     assert target() == f"127.0.0.1:{port}"
 
 
-@pytest.mark.parametrize("stopped", ["", "Exited (0) 1 second ago\n"], ids=["down", "stop"])
+@pytest.mark.parametrize("stopped", ["", "Exited (137) 2 days ago\nExited (0) 1 second ago\n"], ids=["down", "stop"])
 def test_a_compose_cluster_keeps_the_commands_until_it_is_stopped(must, directory, port, standard, docker, stopped):
     must(*UP, "--nodes", 1)
-    (docker / "running").write_text("shop 127.0.0.1:19094->19094/tcp\n")
+    killed = "Exited (137) 2 days ago\n" * 3
+    (docker / "states").write_text(killed)
+    assert target() == standard  # although no command has seen it alive
+    (docker / "states").write_text("Exited (0) 1 second ago\nUp 2 days (healthy)\n")
     with socket.create_server(("127.0.0.1", port + 52)):
         assert target() == standard
-    (docker / "all").write_text("Exited (137) 2 days ago\nExited (0) 3 days ago\n")
+    (docker / "states").write_text(killed)
     assert target() == standard
-    (docker / "all").write_text(stopped)
+    (docker / "states").write_text(stopped)
     assert target() == f"127.0.0.1:{port}"
 
 
