@@ -130,7 +130,7 @@ class QueueCreation:
                 self._configure_group(of_group)  # before a new topic exists, so that no worker begins at its end
 
         self._complete_topic(of_jobs)
-        self._warn_of_dropped_jobs(level)
+        self._warn_of_deduplication(level)
         self._transport.persist(lambda: self._store_positions(name))
         if self._of_group and not (exists and has_topic):  # a worker may have created the queue meanwhile, with the defaults
             self._configs.alter(Resource.group(name), self._of_group)
@@ -213,8 +213,8 @@ class QueueCreation:
         if self._partitions not in (None, count):
             log.warning("queue %r keeps its number of partitions: %d, not %d", self._name, count, self._partitions)
 
-    def _warn_of_dropped_jobs(self, level: int) -> None:
-        """Log a warning if the queue compares only event ids, and its user may not have asked for that."""
+    def _warn_of_deduplication(self, level: int) -> None:
+        """Log a warning if the queue drops different jobs or stores retries, and its user may not have asked for that."""
         resource = Resource.topic(self._name)
         settings = self._configs.describe(resource)
         if values_of(settings).get(WINDOW.name) == str(WINDOW_MS) and BY_CONTENT.name not in _stated(settings):
@@ -223,6 +223,12 @@ class QueueCreation:
                 self._name,
                 f"upgrade to level {CONTENT_COMPARISON.level} and " if level < CONTENT_COMPARISON.level else "",
                 _command(resource, {BY_CONTENT.name: "true"}),
+            )
+        elif level <= QUEUES and values_of(settings).get(WINDOW.name) == "0" and WINDOW.name not in _stated(settings):
+            log.warning(
+                "queue %r deduplicates nothing at this cluster's level. For the outbox and the gateway's retries, run `%s`",
+                self._name,
+                _command(resource, {WINDOW.name: str(WINDOW_MS)}),
             )
 
     def _dead_letter_topic(self, name: str, tenant_prefix: str) -> str:

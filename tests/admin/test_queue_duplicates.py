@@ -56,6 +56,7 @@ def test_the_queues_of_lower_levels_keep_their_behaviour(caplog):
         admin.configs.alter(Resource.topic("of-5"), {BY_CONTENT: True})
         assert "invoice" in stored_jobs(cluster, cluster.create_queue("of-5"))
         assert caplog.text.count(f"--set {BY_CONTENT}=true") == 2
+        assert "'of-4' deduplicates nothing" in caplog.text
         with pytest.raises(Refused, match=f"{BY_CONTENT}.* of-5"):
             admin.features.update(5, Direction.SAFE_DOWNGRADE)
 
