@@ -28,7 +28,7 @@ MEANINGS = {
     "For all nodes, use `quorumlog local down` and then `quorumlog local up`",
     **dict.fromkeys(
         ("bench", "benchmark", "load", "load-test", "perf", "perf-test", "producer-perf-test", "consumer-perf-test"),
-        "`quorumlog chaos --faults none --rate 5000` for a checked load. Kafka's own kafka-producer-perf-test also works",
+        "`time seq 1000000 | quorumlog produce TOPIC`, Kafka's kafka-producer-perf-test, or `quorumlog chaos` for faults",
     ),
     "delete-records": "`quorumlog topics delete-records TOPIC --before OFFSET`",
     "topics add-partitions": "`quorumlog topics grow TOPIC COUNT`",

@@ -78,7 +78,7 @@ def test_own_options_and_values_are_not_translated(command, words):
         ("consume -t a -c 1", "--max"),
         ("group seek billing --to start", "groups reset"),
         ("get brokers", "nodes list"),
-        ("producer-perf-test", "chaos --faults none"),
+        ("producer-perf-test", "| quorumlog produce"),
         ("get topics", "'list' or 'describe'"),
         ("topics purge a", "delete-records"),
         ("consume a --untill 5", "'--until'"),
