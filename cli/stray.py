@@ -108,7 +108,7 @@ def restore(
     admin = admin_of(bootstrap_servers)
     if admin.topics.find(target) is not None:
         raise click.ClickException(f"topic {target!r} exists; give --to the name of a new one")
-    replicas = min(REPLICAS, len(admin.metadata(()).brokers))
+    replicas = min(REPLICAS, len(admin.nodes.all()))
     largest = max(log.largest for log in logs)
     planned = targets.plan_topic(
         admin, target, partitions=partitions or partitions_min, replicas=replicas, settings=FOREVER, largest=largest

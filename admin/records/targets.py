@@ -106,10 +106,10 @@ def plan_topic(
     """
     wanted = dict(settings)
     notes = []
-    brokers = len(admin.metadata(()).brokers)
-    if replicas > brokers:
-        notes.append(f"{counted(brokers, 'replica')} instead of {replicas}: there are no more nodes")
-        replicas = brokers
+    possible = _replicas_possible(admin, name, partitions=partitions, wanted=replicas)
+    if possible < replicas:
+        notes.append(f"{counted(possible, 'replica')} instead of {replicas}: there are no more nodes")
+        replicas = possible
     if int(wanted.get(MIN_IN_SYNC, 1)) > replicas:
         notes.append(f"without {MIN_IN_SYNC}={wanted.pop(MIN_IN_SYNC)}, for which there are too few replicas")
     result = _validate_creation(admin, name, partitions, replicas, wanted)
@@ -144,6 +144,15 @@ def _age_limit(admin: Admin, name: str, replicas: int) -> AgeLimit | None:
         if name.startswith(tenant.prefix) and RETENTION_MAX in tenant.limits:
             return AgeLimit(tenant.name, int(tenant.limits[RETENTION_MAX]))
     return None
+
+
+def _replicas_possible(admin: Admin, name: str, *, partitions: int, wanted: int) -> int:
+    """Return the highest replication factor up to `wanted` for a new topic. A node that is down can take a replica, too."""
+    in_service = len(admin.metadata(()).brokers)
+    for replicas in range(wanted, in_service, -1):
+        if not _validate_creation(admin, name, partitions, replicas, {}).error_code:
+            return replicas
+    return min(wanted, in_service)
 
 
 def _validate_creation(admin: Admin, name: str, partitions: int, replicas: int, settings: Mapping[str, str]) -> Struct:
