@@ -28,8 +28,6 @@ class FakeStack:
     def up(self) -> None:
         self.start(*NODES)
 
-    def build(self) -> None: ...
-
     def down(self) -> None: ...
 
     def http(self, node: int) -> str:
@@ -76,6 +74,7 @@ def stack(monkeypatch: pytest.MonkeyPatch) -> FakeStack:
 
     monkeypatch.setattr(compose_target, "compose_command", lambda: ["compose"])
     monkeypatch.setattr(compose_target, "Stack", make)
+    monkeypatch.setattr(compose_target, "build_image", lambda: None)
     monkeypatch.setattr(compose_target, "unready_reason", lambda _address: "")
     target = ComposeTarget({"segment_bytes": "4096"})
     target.close()

@@ -51,7 +51,7 @@ class Controller:
 
 def ask(key: int, version: int, message: Any, *, controller: Controller | None = None, image: Image | None = None) -> Any:
     """The handler's answer, which the codec must be able to write in this version."""
-    services: Any = SimpleNamespace(controller=controller, image=image, clock=SystemClock())
+    services: Any = SimpleNamespace(controller=controller, image=image or image_of([]), clock=SystemClock())
     call = Call(version, SimpleNamespace(timeout_ms=1000, **message), None, Client("10.0.0.1"))
     answer: Any = API_TABLE[key].handle(services, call)
     if asyncio.iscoroutine(answer):

@@ -30,6 +30,7 @@ def test_each_declared_feature_is_drawn_or_named_here() -> None:
         declared.ASSIGNMENT_INTERVALS,  # they have no effect
         declared.PAUSES_AND_PURGES,  # commands of an operator, which the scripts of share groups cover
         declared.STREAMS_GROUPS,  # no setting of a topic; the workloads of groups, growth and compaction have them
+        declared.CONTENT_COMPARISON,  # the second topic has it with its deduplication
         declared.JOB_QUEUES,  # each share group draws its settings
     )
     assert {one.name for one in declared.FEATURES} - SETTINGS.keys() == {one.name for one in others}

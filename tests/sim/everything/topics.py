@@ -51,7 +51,10 @@ class Topic:
     @property
     def settings(self) -> dict[str, str]:
         policy = "compact" + ",delete" * self.has(RETENTION) if self.has(COMPACTION) else "delete"
-        return {"cleanup.policy": policy} | {key: value for one in self.features for key, value in SETTINGS[one].items()}
+        settings = {"cleanup.policy": policy} | {key: value for one in self.features for key, value in SETTINGS[one].items()}
+        if self.number == 1 and self.has(DEDUPLICATION):
+            settings["quorumlog.dedup.by.content"] = "true"
+        return settings
 
 
 def draw_topics(rng: random.Random) -> tuple[Topic, ...]:
