@@ -61,6 +61,12 @@ class NodeUnavailable(Unavailable):
         super().__init__(f"{address} {finding.value}{f' ({detail})' if detail else ''}")
 
     @property
+    def is_port_closed(self) -> bool:
+        """Whether the node's machine has refused or closed the connection, without a word of the node."""
+        is_prompt = isinstance(self.__cause__, OSError) and not isinstance(self.__cause__, TimeoutError | socket.gaierror)
+        return is_prompt and self.finding is not ConnectionProblem.REFUSING
+
+    @property
     def is_wrong_login(self) -> bool:
         return self.finding is ConnectionProblem.REFUSING and isinstance(self.__cause__, LoginFailed | TokenError)
 

@@ -4,7 +4,6 @@ A node that is cut off from the quorum still answers, with old metadata. A node 
 """
 
 import queue
-import socket
 import threading
 import time
 from collections.abc import Callable, Sequence
@@ -65,16 +64,14 @@ def examine(connection: Connection) -> Contact:
     return Contact(address, response.topics[0].partitions[0].leader_id)
 
 
-def unready_reason_behind(failure: NodeUnavailable) -> str:
-    """Return why the node of a failed connection is not ready, if its HTTP port says so, and otherwise "".
+def unready_reason_at(address: str) -> str:
+    """Return why the node with this Kafka address is not ready, if its usual HTTP port says so, and otherwise "".
 
     A node opens its Kafka port only when it has joined the cluster. Until then the port refuses connections, or Docker accepts
     and closes them.
     """
-    host, port = split_address(failure.address) or ("", 0)
-    cause = failure.__cause__
-    is_closed = isinstance(cause, OSError) and not isinstance(cause, TimeoutError | socket.gaierror)
-    if port not in USUAL_PORTS or not is_closed or failure.finding is ConnectionProblem.REFUSING:
+    host, port = split_address(address) or ("", 0)
+    if port not in USUAL_PORTS:
         return ""
     readiness = request_readiness(join_address(host, port + HTTP_PORT_OFFSET))
     return readiness.reason if readiness.is_from_node else ""
@@ -131,7 +128,7 @@ def _without_quorum(failures: Sequence[NodeUnavailable]) -> Contact:
     if ConnectionProblem.CLOSING in findings:  # Docker and proxies accept connections for a node that does not listen
         raise Unavailable(f"{details}: is the node still starting or waiting for a quorum, or does it need TLS?")
     if ConnectionProblem.UNREADY in findings:
-        raise Unavailable(f"no node has joined a quorum: a majority of the voters must be up and reach each other. {details}")
+        raise Unavailable(f"{details}. For a node to join, a majority of the voters must be up and reach each other")
     reasons = {failure.detail for failure in failures}
     where = ",".join(failure.address for failure in failures)
     error = Unavailable(f"no node answers at {where}: {reasons.pop()}" if len(reasons) == 1 else f"no node answers: {details}")
@@ -139,4 +136,6 @@ def _without_quorum(failures: Sequence[NodeUnavailable]) -> Contact:
         "If the nodes are down, `docker-compose up -d` or `quorumlog local up` starts a cluster on this machine.",
         "--bootstrap-server names another cluster. For a container that publishes port 9092, add `-b localhost:9092`.",
     ]
+    if where == LOCAL_ADDRESS:
+        hints.append("If only node 1 is down, leave out the address, or add those of the other nodes: ports 19093 and 19094.")
     raise error.with_details(hints if where.partition(",")[0] == LOCAL_ADDRESS else [])

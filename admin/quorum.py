@@ -187,7 +187,7 @@ def present_tolerance(members: Sequence[Member]) -> str:
     if not missing:
         return tolerance(len(voters))
     spare = max(0, (len(voters) - 1) // 2 - len(missing))
-    return f"down or uncounted: {ids_text(missing)}; {spare or 'no'} more can fail"
+    return f"down or uncounted: {'node' if len(missing) == 1 else 'nodes'} {ids_text(missing)}; {spare or 'no'} more can fail"
 
 
 def why_no_learner(members: Sequence[Member], node: int) -> str | None:

@@ -19,7 +19,7 @@ from quorumlog.wire.encoding import Body
 
 from .advertised import BROKERS, REMEDY, AddressCheck, WrongAddress
 from .connection import Connection, ConnectionProblem, NodeUnavailable, join_address
-from .contact import Contact, examine, make_contact, unready_reason_behind
+from .contact import Contact, examine, make_contact, unready_reason_at
 from .errors import AdminError, NotFound, PartialFailure, Unavailable, checked, error_in
 from .retry import is_retriable, persist
 from .settings.servers import Servers
@@ -293,6 +293,10 @@ class Transport:
             return False
         return True
 
+    def unready_reason(self, address: str) -> str:
+        """Return why the node at an address runs without serving clients, or "". Nodes are asked only after `check_addresses`."""
+        return "" if self._address_check is None else unready_reason_at(address)
+
     def _healthy_contact(self) -> Contact:
         """Return the contact node. Raises Unavailable if this client needs a quorum and the cluster has none."""
         contact = self.contact()
@@ -310,7 +314,7 @@ class Transport:
             with self._connection(address) as connection:
                 return examine(connection)
         except NodeUnavailable as error:
-            if self._address_check is not None and (reason := unready_reason_behind(error)):
+            if error.is_port_closed and (reason := self.unready_reason(address)):
                 raise NodeUnavailable(address, ConnectionProblem.UNREADY, reason) from error
             raise
 

@@ -60,7 +60,11 @@ if [ -n "$missing" ]; then
 fi
 
 only_new_cluster=--only-new-cluster
-[ "${QUORUMLOG_REPLACED_DISK:-}" != yes ] || only_new_cluster=
+case ${QUORUMLOG_REPLACED_DISK:-no} in
+  yes) only_new_cluster= ;;
+  no | false) ;;
+  *) echo "warning: QUORUMLOG_REPLACED_DISK is ignored, because only the value 'yes' confirms a replaced disk" >&2 ;;
+esac
 run python -m quorumlog.node format --data-dir "$QUORUMLOG_DATA_DIR" --cluster-id "$QUORUMLOG_CLUSTER_ID" \
   --node-id "$QUORUMLOG_NODE_ID" --ignore-formatted $only_new_cluster
 run python -m quorumlog.node run

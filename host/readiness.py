@@ -1,6 +1,7 @@
 """Asks a node's HTTP port whether the node is ready, and if not, why."""
 
 import json
+import socket
 from collections.abc import Callable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
@@ -39,7 +40,7 @@ def request_readiness(address: str) -> Readiness:
 
     try:
         return _request(http.client.HTTPConnection(*_split(address), timeout=PROBE_TIMEOUT_S))
-    except (ConnectionRefusedError, TimeoutError) as error:
+    except (ConnectionRefusedError, TimeoutError, socket.gaierror, UnicodeError) as error:
         return Readiness(f"{address} does not answer: {error}")
     except (OSError, http.client.HTTPException):
         # Perhaps http_tls is set. The certificate is not verified, because the request has no secret.

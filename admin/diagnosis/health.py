@@ -13,6 +13,7 @@ from quorumlog.admin.json_values import typed
 from quorumlog.admin.mirrors.status import ENDED, PAUSED, MirrorStatus, visible_mirrors
 from quorumlog.admin.node_states import TIMEOUT_S, node_states
 from quorumlog.admin.tiers import STORE, lost_replica_warnings, problems_in
+from quorumlog.admin.transport import in_parallel
 from quorumlog.admin.wording import about_partitions, amount, join_limited
 from quorumlog.wire import reports
 from quorumlog.wire.ids import TopicPartition
@@ -95,6 +96,7 @@ def health_of(admin: Admin, state: State, nodes_min: int = 0) -> Health:
             if not error.is_not_permitted:
                 raise
             warnings.append(f"{subject} are not checked: {error}")
+    reasons += [] if state.complaint else _waiting_nodes(admin, state)
     reasons += [] if state.complaint else _wrong_clocks(admin, sorted(state.up))
     warnings += [] if state.complaint else lost_replica_warnings(admin, state.up)
     mirrors = [] if state.complaint else [mirror for mirror in visible_mirrors(admin) if mirror.state != ENDED or mirror.topics]
@@ -209,6 +211,13 @@ def _logs(admin: Admin, state: State) -> list[str]:
 
 # These checks find refused or lost records. If the user may not run one, a warning names its subject.
 CHECKS = {"the disks": _full_disks, "the tenants": _full_tenants, "the delayed records": _full_delays, "the logs": _logs}
+
+
+def _waiting_nodes(admin: Admin, state: State) -> list[str]:
+    """Return a message for each node that counts as down although its process runs, such as one with a wiped disk."""
+    down = [node for node in state.summary.nodes if node.state == "down"]
+    reasons = in_parallel(lambda node: admin.transport.unready_reason(node.address), down)
+    return [f"node {node.id} runs, but has not joined: {reason}" for node, reason in zip(down, reasons, strict=True) if reason]
 
 
 def _wrong_clocks(admin: Admin, nodes: Iterable[int]) -> list[str]:

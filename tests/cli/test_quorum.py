@@ -48,8 +48,8 @@ def rows(*nodes: str) -> list[Member]:
 
 def test_a_voter_that_is_missing_lowers_the_number_that_can_fail() -> None:
     assert present_tolerance(rows("leader up", "voter up", "voter up", "observer down")) == "1 can fail"
-    assert present_tolerance(rows("leader up", "voter up", "voter down")) == "down or uncounted: 3; no more can fail"
-    assert present_tolerance(rows("uncounted up", "leader up", *["voter up"] * 3)) == "down or uncounted: 1; 1 more can fail"
+    assert present_tolerance(rows("leader up", "voter up", "voter down")) == "down or uncounted: node 3; no more can fail"
+    assert present_tolerance(rows("uncounted up", "leader up", *["voter up"] * 3)) == "down or uncounted: node 1; 1 more can fail"
 
 
 def test_a_node_that_cannot_become_a_voter_has_its_own_reason() -> None:
