@@ -16,7 +16,6 @@ x-environment: &environment
 
 services:
   certs:
-    volumes: ["console:/var/lib/quorumlog"]
     command:
       - sh
       - -euc

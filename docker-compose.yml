@@ -55,7 +55,7 @@ services:
     <<: *image
     command: ["quorumlog", "certs", "--dir", "/certs", "--cluster-id", "${QUORUMLOG_CLUSTER_ID:-compose}", "--nodes", "1,2,3"]
     healthcheck: {disable: true}
-    volumes: ["certs:/certs"]
+    volumes: ["certs:/certs", "console:/var/lib/quorumlog"]  # otherwise the image's volume stays behind, without a name
 
   node-1:
     <<: *node
