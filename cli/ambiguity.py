@@ -1,5 +1,7 @@
 """What a command does if it has chosen its cluster by itself: it names the cluster, and it destroys nothing on a guess."""
 
+import os
+import re
 import shlex
 import sys
 
@@ -13,6 +15,7 @@ from quorumlog.local.default_cluster import Candidate, DefaultCluster
 
 # By top-level command: the parameters that name its target in place of an address.
 OWN_TARGETS = {"chaos": ("local", "compose", "helm"), "schema": ("url",)}
+MISTAKEN_VARIABLE = re.compile(r"QUORUMLOG_(BOOTSTRAP|BOOTSTRAP_SERVERS|BROKERS?|BROKER_LIST|SERVERS?)")
 DESTRUCTIVE_FLAGS = ("deny", "replace", "truncate")  # of the commands `create`, which otherwise only add something
 
 
@@ -21,6 +24,8 @@ def check_choice(context: click.Context, default: DefaultCluster) -> None:
     if _has_own_target(context):
         return
     chosen, other = default.chosen, default.other
+    for variable in filter(MISTAKEN_VARIABLE.fullmatch, os.environ):
+        notify(f"warning: {variable} is ignored, so this command uses {chosen}; did you mean QUORUMLOG_BOOTSTRAP_SERVER?")
     if other is None:
         if chosen.is_development and sys.stderr is not None and not sys.stderr.isatty():  # a script may expect the other one
             notify(f"using {chosen}")

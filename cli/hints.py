@@ -31,7 +31,8 @@ MEANINGS = {
         "`time seq 1000000 | quorumlog produce TOPIC`, Kafka's kafka-producer-perf-test, or `quorumlog chaos` for faults",
     ),
     "delete-records": "`quorumlog topics delete-records TOPIC --before OFFSET`",
-    "topics add-partitions": "`quorumlog topics grow TOPIC COUNT`",
+    "topics add-partitions": "`quorumlog topics grow TOPIC COUNT`, where COUNT is the new total",
+    "configs use-context": "`quorumlog profile use NAME`",
 }
 VERBS = {
     "ls": ("list",),
@@ -59,6 +60,9 @@ KAFKAS_OPTIONS = {
     },
     **{f"consume {option}": "--max" for option in ("-n", "-c", "--num", "--count")},
     **dict.fromkeys(("consume --offset", "consume -o"), "--from for an offset, or --format for the form of the output"),
+    "consume --tail": "`quorumlog tail TOPIC -n 10`",
+    "consume -f": "--format, such as --format '{key}: {value}'",
+    "produce -K": "--key-separator",
     "consume --include": "--regex",
     "consume --timeout-ms": "--timeout, which takes seconds",
     "consume --property": "--format, such as --format '{key}: {value}'",

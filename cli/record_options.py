@@ -129,6 +129,8 @@ def _printer(output: str, line: str | None, *, is_raw: bool, with_topic: bool) -
             raise click.UsageError(f"{'--raw' if is_raw else '--format'} and --output exclude each other")
         text = json_text if output == "json" else lambda fields: f"---\n{yaml_text(fields)}"
         return lambda message: click.echo(text(record_fields(message)).encode())  # UTF-8 in any locale, as `produce` reads it
+    if line and "%" in line and "{" not in line:  # as in kcat and rpk
+        notify("warning: --format names no field. Fields are written in braces, as in '{key}: {value}'")
     for_terminal = sys.stdout.isatty()
     if is_raw:
         return lambda message: click.echo(formatted(message, line or "{value}", for_terminal=for_terminal, null=b""), nl=False)

@@ -133,7 +133,10 @@ def make_certificates(
     authority = _load_pair(directory, "ca") or _make_authority(directory, cluster_id)
     if organisation(authority.certificate) != cluster_id:
         other = organisation(authority.certificate)
-        raise CertificateError(f"{authority.path} is the CA of cluster {other!r}; each cluster needs its own directory")
+        raise CertificateError(
+            f"{authority.path} is the CA of cluster {other!r}; each cluster needs its own directory. "
+            "To continue that cluster, give its id (in docker-compose, QUORUMLOG_CLUSTER_ID)"
+        )
     pairs = [_load_pair(directory, spec.file_name) or _make_pair(directory, authority, spec, validity) for spec in specs]
     for pair in pairs:
         _verify_signed(pair, authority)

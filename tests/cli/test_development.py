@@ -189,6 +189,11 @@ def test_another_cluster_at_a_later_default_port_is_never_used(port):
         assert target() == f"127.0.0.1:{port + 50},127.0.0.1:{port + 52}"
 
 
+def test_a_mistaken_variable_for_the_address_gets_a_warning(run, monkeypatch):
+    monkeypatch.setenv("QUORUMLOG_BOOTSTRAP_SERVERS", "other:1")
+    assert "QUORUMLOG_BOOTSTRAP_SERVERS is ignored" in run("topics", "list").stderr
+
+
 def test_the_default_servers_of_a_container_yield_to_any_named_cluster(monkeypatch, tmp_path):
     monkeypatch.setenv("QUORUMLOG_DEFAULT_SERVERS", "node-1:9092, node-2:9092")
     (tmp_path / "other").write_text("bootstrap.servers=other:1")

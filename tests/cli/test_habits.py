@@ -77,6 +77,8 @@ def test_own_options_and_values_are_not_translated(command, words):
         ("consume -t a -o beginning", "--from"),
         ("consume -t a -c 1", "--max"),
         ("group seek billing --to start", "groups reset"),
+        ("config use-context a", "profile use"),
+        ("produce a -K:", "--key-separator"),
         ("get brokers", "nodes list"),
         ("producer-perf-test", "| quorumlog produce"),
         ("get topics", "'list' or 'describe'"),
