@@ -56,8 +56,9 @@ class EventsOnce(Invariant):
             return
         start = copy.stand.log_start
         held = {one: offset for one, offset in dedup.ids.since(0)[1] if offset >= start}
+        by_content = copy.partition.config.quorumlog_dedup_by_content
         there = {
-            (_content_hash(record) if b"#" in event else _hash_of(event)): record.offset
+            (_content_hash(record) if by_content and b"@" not in event else _hash_of(event)): record.offset
             for number, header in enumerate(copy.headers)
             if header.next_offset > start  # the files of earlier ones may be deleted
             for record in copy.records_of(number)
