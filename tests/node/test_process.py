@@ -9,6 +9,7 @@ from typing import Any
 
 import pytest
 
+from quorumlog.local.cluster import environment
 from quorumlog.node.config import ConfigError, NodeConfig
 from quorumlog.node.listening import LISTENERS, check_listeners
 
@@ -49,7 +50,7 @@ def test_a_node_whose_port_is_taken_ends_with_one_line(tmp_path: Path, taken: st
     settings = {"node_id": "1", "cluster_id": "c", "data_dir": str(tmp_path), "voters": "1@127.0.0.1:9", "http_listen": taken}
     settings |= {"kafka_listen": "127.0.0.1:0", "peer_listen": "127.0.0.1:0"}
     words = [word for name, value in settings.items() for word in ("--set", f"{name}={value}")]
-    ended = subprocess.run([*node, "run", *words], check=False, capture_output=True, text=True, timeout=60)
+    ended = subprocess.run([*node, "run", *words], env=environment(), check=False, capture_output=True, text=True, timeout=60)
     assert ended.returncode == 1
     (line,) = ended.stderr.splitlines()
     assert f"http_listen is {taken}" in line
