@@ -105,7 +105,7 @@ class AdministeredWorld(World):
 
 
 def world_of(seed: int) -> AdministeredWorld:
-    """In addition to the seed's faults, the controller is cut off for long, with the requests that it has."""
+    """Return a world with the seed's faults, and a long isolation of the controller with its pending requests."""
     plan = draw_plan(seed)
     isolation = Fault(FAULTS_BEGIN_S, "isolate", "controller", min(ISOLATED_S, plan.heal_at_s - FAULTS_BEGIN_S), 0.5)
     return AdministeredWorld(replace(plan, faults=(isolation, *plan.faults)))

@@ -400,7 +400,7 @@ class Producer:
 
 
 def _event_headers(event: str) -> tuple[tuple[str, bytes], ...]:
-    """Of ID, ID@SCOPE or ID#CONTENT."""
+    """Return the headers of an event, which is written as ID, ID@SCOPE or ID#CONTENT."""
     return tuple(zip(("event-id", "quorumlog-event-scope"), event.partition("#")[0].encode().split(b"@"), strict=False))
 
 
