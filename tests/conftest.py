@@ -8,7 +8,8 @@ from collections.abc import Iterator
 import pytest
 from hypothesis import HealthCheck, settings
 
-from tests import machine, sorting
+from tests import sorting
+from tests.support import machine
 
 GC_THRESHOLDS = (20_000, 5, 20)  # with Python's own, a sixth of the time for collecting the tests goes into searching for cycles
 

@@ -15,7 +15,7 @@ from collections.abc import Container, Iterable, Iterator
 import pytest
 from hypothesis import is_hypothesis_test, settings
 
-from tests import machine
+from tests.support import machine
 
 NEEDS_OF_FIXTURES = {"browser": "chromium", "mariadb": "mariadb", "postgres": "postgres", "real_events": "events"}
 # If a test has several of these marks, the first one is the reason why `make test` leaves it out.

@@ -12,7 +12,7 @@ from playwright.sync_api import expect
 from quorumlog.admin import Servers
 from quorumlog.testing import LocalCluster
 from quorumlog.web.console import Console, ConsoleSettings
-from tests.events import made_up, order_lines
+from tests.support.events import made_up, order_lines
 from tests.web.browsing import Tab, chromium
 
 PICTURE = Path(__file__).resolve().parents[1] / "docs" / "console.png"

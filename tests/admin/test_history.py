@@ -12,8 +12,8 @@ from quorumlog.testing import Cluster, MemoryObjects
 from quorumlog.wire.lineage import Fork
 from quorumlog.wire.reports import lineage_report
 from tests.clients.stage import eventually
-from tests.losing import end_of, fail_over, mirror, promote, restored, send
 from tests.mirror.operating import producer_of, run, values
+from tests.support.losing import end_of, fail_over, mirror, promote, restored, send
 from tests.tiering.shop import QUICK, TIERED
 
 

@@ -24,7 +24,7 @@ from tests.chaos.workloads.queue_members import QueueMember
 from tests.chaos.workloads.queues import Queue, queue_counts
 from tests.chaos.workloads.share_clients import Subscription
 from tests.cluster.raw import RawConnection, bugs_in
-from tests.events import create_topic
+from tests.support.events import create_topic
 
 KEPT = ROOT / ".run" / "queue-soak"
 PARTITIONS, KEYS, MEMBERS_PER_ROUND = 3, 20_000, 2

@@ -6,9 +6,9 @@ from collections.abc import Mapping, Sequence
 
 from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource
 
-from tests import seaweed
 from tests.chaos.local_target import START_TIMEOUT_S, LocalTarget
 from tests.chaos.targets import Ability, TargetError
+from tests.support import seaweed
 
 SETTINGS = {"remote_upload_interval_ms": "1000", "remote_object_bytes": "100000", "retention_check_interval_ms": "500"}
 CONFIGS = {"remote.storage.enable": "true", "local.retention.ms": "1000"}

@@ -9,7 +9,7 @@ from quorumlog.admin import AdminError
 from quorumlog.admin.backup import files, objects
 from quorumlog.admin.backup.catalogue import locked
 from quorumlog.testing import Cluster
-from tests.seaweed import environment, seaweed_server
+from tests.support.seaweed import environment, seaweed_server
 
 
 @pytest.fixture(params=["file", pytest.param("s3", marks=pytest.mark.needs("seaweedfs"))])

@@ -16,7 +16,7 @@ from tests.cli.in_step import in_step
 from tests.cluster.leaders import active_controller
 from tests.cluster.production import ConfluentClient, produce_through
 from tests.cluster.raw import eventually
-from tests.events import create_topic, judge, made_up, numbered, read_all
+from tests.support.events import create_topic, judge, made_up, numbered, read_all
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
 

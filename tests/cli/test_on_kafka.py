@@ -14,7 +14,7 @@ from tests.cli.conftest import Run
 from tests.cli.in_step import in_step
 from tests.clients.cache import LackingError
 from tests.clients.kafka_peer import KafkaCluster
-from tests.machine import leave_out
+from tests.support.machine import leave_out
 from tests.web.conftest import Api
 from tests.web.shop import write
 

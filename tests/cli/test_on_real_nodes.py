@@ -21,7 +21,7 @@ from tests.cli.in_step import in_step
 from tests.clients.retries.judging import Trial
 from tests.clients.retries.service import TOO_LARGE
 from tests.cluster.raw import eventually
-from tests.events import create_topic
+from tests.support.events import create_topic
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
 

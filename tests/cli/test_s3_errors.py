@@ -14,7 +14,7 @@ from quorumlog.testing import Cluster, MemoryObjects
 from tests.fakes.s3 import FakeS3, serving
 from tests.fakes.s3_errors import PERMANENT, TEMPORARY
 from tests.host.test_object_bucket import one_trusted_ca  # noqa: F401 - a fixture
-from tests.seaweed import environment
+from tests.support.seaweed import environment
 from tests.tiering.shop import QUICK, TIERED, read, wait_uploaded, write
 
 pytestmark = pytest.mark.slow

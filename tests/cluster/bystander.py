@@ -8,7 +8,7 @@ from typing import Any, Self
 
 import confluent_kafka
 
-from tests.events import create_topic
+from tests.support.events import create_topic
 
 
 class Bystander:

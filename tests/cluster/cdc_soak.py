@@ -19,7 +19,7 @@ from pathlib import Path
 from quorumlog.testing import LocalCluster
 from tests.cluster.stocks import MongoStock, MySqlStock, PostgresStock, Stock
 from tests.cluster.warehouse import Warehouse, differences
-from tests.databases import Server, maria_server, mongo_server, mysql_server, postgres_server
+from tests.support.databases import Server, maria_server, mongo_server, mysql_server, postgres_server
 
 DATABASES: dict[str, tuple[Callable[[], AbstractContextManager[Server]], Callable[..., Stock]]] = {
     "postgres": (postgres_server, PostgresStock),

@@ -22,8 +22,8 @@ from sqlalchemy.ext.asyncio import create_async_engine
 from quorumlog.clients import once
 from quorumlog.testing import LocalCluster
 from tests.cluster.leaders import leaders_of
-from tests.databases import postgres_server
-from tests.events import create_topic
+from tests.support.databases import postgres_server
+from tests.support.events import create_topic
 
 TOPIC, GROUP, PARTITIONS, CONSUMERS = "orders", "billing", 6, 4
 FAULTS = ("kill a consumer", "kill a consumer", "pause a consumer", "pause a consumer", "crash the database", "kill a leader")

@@ -12,8 +12,8 @@ from collections import Counter
 from quorumlog.testing import LocalCluster
 from tests.cluster.leaders import leaders_of
 from tests.cluster.shop import Shop, published
-from tests.databases import PostgresServer, postgres_server
-from tests.events import create_topic
+from tests.support.databases import PostgresServer, postgres_server
+from tests.support.events import create_topic
 
 TOPIC = "orders"
 FAULTS = ("kill a relay", "kill a relay", "pause a relay", "crash the database", "kill a leader")

@@ -10,7 +10,7 @@ from typing import Any, Protocol
 import aiokafka
 import kafka
 
-from tests.events import Event, EventProducer, Promises, number_of
+from tests.support.events import Event, EventProducer, Promises, number_of
 
 Fault = Callable[[], None]
 CHUNK = 500  # events that cross into aiokafka's loop together

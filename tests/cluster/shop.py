@@ -22,7 +22,7 @@ from confluent_kafka import Consumer, TopicPartition
 
 from quorumlog.connect import outbox
 from quorumlog.connect.outbox.database import DatabaseError, OutboxDatabase
-from tests.databases import PostgresServer
+from tests.support.databases import PostgresServer
 
 TIMEOUT_S = 60.0
 

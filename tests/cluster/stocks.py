@@ -10,7 +10,7 @@ import pymongo
 import pymysql
 from bson import ObjectId
 
-from tests.databases import MariaServer, MongoServer, PostgresServer
+from tests.support.databases import MariaServer, MongoServer, PostgresServer
 
 KEYS = {"goods": ("id",), "words": ("word", "place"), "journal": ("number",)}
 WEIGHTS = {"count": 40, "describe": 10, "remove": 5, "add": 5, "spell": 10, "move": 10, "note": 20}

@@ -26,7 +26,7 @@ from confluent_kafka.schema_registry.error import SchemaRegistryError
 from quorumlog.cli.main import quorumlog
 from tests.cluster.listeners import ListenersCluster, cluster_with
 from tests.cluster.raw import bugs_in, eventually
-from tests.events import create_topic
+from tests.support.events import create_topic
 
 pytestmark = pytest.mark.process
 

@@ -14,7 +14,7 @@ from quorumlog.wire.errors import ErrorCode
 from tests.cluster.leaders import STEADY, busiest_leader
 from tests.cluster.libraries import BEGINNING, END, LIBRARIES, KafkaPython, Library, Message, Refused
 from tests.cluster.raw import RawConnection, bugs_in, create, eventually, leader_of
-from tests.events import create_topic
+from tests.support.events import create_topic
 
 pytestmark = pytest.mark.slow
 

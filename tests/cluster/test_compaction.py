@@ -11,7 +11,7 @@ from confluent_kafka import OFFSET_BEGINNING, Consumer, Producer, TopicPartition
 from quorumlog.admin import Admin
 from quorumlog.admin.configs import Resource
 from quorumlog.testing import LocalCluster
-from tests.events import create_topic, place_of
+from tests.support.events import create_topic, place_of
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
 

@@ -19,7 +19,7 @@ from tests.cluster.leaders import STEADY, in_sync_of, leaders_of, metric, wait_i
 from tests.cluster.production import ConfluentClient, produce_through
 from tests.cluster.raw import RawConnection, address_of, describe, eventually, fetch, leader_of, values_of
 from tests.cluster.segments import batches, segment_files, wait_equal
-from tests.events import Found, Promises, create_topic, judge, made_up, numbered, produce_all, read_all
+from tests.support.events import Found, Promises, create_topic, judge, made_up, numbered, produce_all, read_all
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
 

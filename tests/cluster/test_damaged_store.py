@@ -11,8 +11,8 @@ from quorumlog.admin.client import Admin
 from quorumlog.admin.diagnosis.health import check_health
 from quorumlog.testing import LocalCluster, LocalClusterError
 from tests.cluster.raw import eventually
-from tests.events import create_topic
 from tests.node.storage.test_rebuild import DAMAGES, flip
+from tests.support.events import create_topic
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
 

@@ -23,8 +23,8 @@ from quorumlog.testing import Cluster
 from tests.cluster.leaders import leaders_of, wait_in_sync
 from tests.cluster.raw import bugs_in
 from tests.cluster.shop import Shop, published
-from tests.databases import postgres_server
-from tests.events import create_topic, read_all
+from tests.support.databases import postgres_server
+from tests.support.events import create_topic, read_all
 
 pytestmark = pytest.mark.slow
 

@@ -15,7 +15,7 @@ from quorumlog.testing import LocalCluster
 from tests.cluster.images import Images
 from tests.cluster.leaders import metric
 from tests.cluster.raw import eventually
-from tests.events import create_topic
+from tests.support.events import create_topic
 
 pytestmark = [pytest.mark.process, pytest.mark.slow, pytest.mark.needs("mounts"), pytest.mark.timeout(240)]
 

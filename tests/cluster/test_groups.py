@@ -17,7 +17,7 @@ from tests.cluster.group_rewinder import ConfluentRewinder, KafkaPythonRewinder,
 from tests.cluster.group_stage import Load, Members, begin_at_zero, coordinator_of
 from tests.cluster.leaders import wait_in_sync
 from tests.cluster.raw import RawConnection, address_of, eventually
-from tests.events import create_topic
+from tests.support.events import create_topic
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
 

@@ -18,7 +18,7 @@ from tests.cluster.production import (
     KafkaPythonClient,
     produce_through,
 )
-from tests.events import Promises, create_topic, judge, made_up, numbered, order_lines, read_all
+from tests.support.events import Promises, create_topic, judge, made_up, numbered, order_lines, read_all
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
 

@@ -10,8 +10,8 @@ from confluent_kafka import KafkaException
 from confluent_kafka.admin import AdminClient
 
 from tests.cluster.listeners import cluster_with
-from tests.events import create_topic, judge, made_up, numbered, produce_all, read_all
 from tests.node.certificates import Authority, Files
+from tests.support.events import create_topic, judge, made_up, numbered, produce_all, read_all
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
 
@@ -50,7 +50,7 @@ def tls_settings(authority: Authority) -> dict[str, Any]:
 
 
 def client_settings(authority: Authority, files: Files) -> dict[str, Any]:
-    """As tests.events takes them."""
+    """As tests.support.events takes them."""
     return {
         "security_protocol": "ssl",
         "ssl_ca_location": str(authority.file),

@@ -10,7 +10,7 @@ from quorumlog.admin.client import Admin
 from quorumlog.admin.diagnosis.health import check_health
 from quorumlog.testing import LocalCluster
 from tests.cluster.raw import eventually
-from tests.events import create_topic
+from tests.support.events import create_topic
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
 

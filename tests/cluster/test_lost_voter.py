@@ -14,7 +14,7 @@ from confluent_kafka.admin import AdminClient, NewTopic
 from quorumlog.testing import LocalCluster
 from tests.cluster.leaders import wait_in_sync
 from tests.cluster.raw import eventually
-from tests.events import judge, made_up, numbered, produce_all, read_all
+from tests.support.events import judge, made_up, numbered, produce_all, read_all
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
 

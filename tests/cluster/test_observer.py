@@ -10,7 +10,7 @@ from tests.cluster.leaders import active_controller, in_sync_of, leaders_of, met
 from tests.cluster.production import ConfluentClient, produce_through
 from tests.cluster.raw import create, describe, eventually
 from tests.cluster.segments import wait_equal
-from tests.events import create_topic, judge, made_up, numbered, read_all
+from tests.support.events import create_topic, judge, made_up, numbered, read_all
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
 

@@ -22,7 +22,7 @@ from tests.chaos.faults.damage import damage_journal
 from tests.cluster.images import Images
 from tests.cluster.leaders import active_controller, busiest_leader, in_sync_of, wait_in_sync
 from tests.cluster.production import ConfluentClient, produce_through
-from tests.events import Event, EventProducer, create_topic, judge, made_up, numbered, read_all
+from tests.support.events import Event, EventProducer, create_topic, judge, made_up, numbered, read_all
 
 pytestmark = [pytest.mark.process, pytest.mark.slow, pytest.mark.needs("mounts")]
 

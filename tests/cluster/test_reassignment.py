@@ -13,7 +13,7 @@ from tests.cluster.leaders import active_controller, metric
 from tests.cluster.production import ConfluentClient, produce_through
 from tests.cluster.raw import RawConnection, address_of, bugs_in, create, describe, eventually
 from tests.cluster.segments import segment_files, wait_equal
-from tests.events import create_topic, judge, made_up, numbered, read_all
+from tests.support.events import create_topic, judge, made_up, numbered, read_all
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
 

@@ -8,7 +8,7 @@ import pytest
 
 from quorumlog.testing import LocalCluster
 from tests.cluster.leaders import wait_in_sync
-from tests.events import create_topic, judge, made_up, numbered, produce_all, read_all
+from tests.support.events import create_topic, judge, made_up, numbered, produce_all, read_all
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
 

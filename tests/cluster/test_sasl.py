@@ -29,7 +29,7 @@ from kafka.errors import KafkaError as KafkaPythonError
 from quorumlog.local.layout import DEFAULT_BASE_PORT, ClusterLayout, write_layout
 from quorumlog.testing import LocalCluster
 from tests.cluster.listeners import ListenersCluster, cluster_with
-from tests.events import create_topic
+from tests.support.events import create_topic
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
 

@@ -19,8 +19,8 @@ from google.protobuf.message_factory import GetMessageClass
 from quorumlog.testing import Cluster
 from tests.cluster.leaders import leaders_of
 from tests.cluster.raw import eventually
-from tests.events import create_topic
 from tests.registry.protoc import descriptor_of
+from tests.support.events import create_topic
 
 pytestmark = pytest.mark.slow
 

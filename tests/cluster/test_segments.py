@@ -21,7 +21,7 @@ from quorumlog.testing import LocalCluster
 from tests.cluster.leaders import in_sync_of, wait_in_sync
 from tests.cluster.production import Client, ConfluentClient, KafkaPythonClient, produce_through
 from tests.cluster.segments import batches, log_bytes, segment_files, segment_sizes, wait_equal
-from tests.events import Found, create_topic, made_up, number_of, numbered, produce_all, read_all
+from tests.support.events import Found, create_topic, made_up, number_of, numbered, produce_all, read_all
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
 

@@ -8,7 +8,7 @@ from confluent_kafka import Consumer, Producer, TopicPartition
 
 from quorumlog.testing import LocalCluster
 from tests.cluster.raw import RawConnection, bugs_in, eventually, leader_of, to_leader
-from tests.seaweed import KEYS, environment, seaweed_server
+from tests.support.seaweed import KEYS, environment, seaweed_server
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(400)]
 

@@ -21,7 +21,7 @@ from quorumlog.testing import LocalCluster
 from tests.cluster.leaders import busiest_leader, wait_in_sync
 from tests.cluster.production import ConfluentClient, produce_through
 from tests.cluster.raw import eventually
-from tests.events import create_topic, judge, made_up, numbered, read_all
+from tests.support.events import create_topic, judge, made_up, numbered, read_all
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
 

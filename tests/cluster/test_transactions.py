@@ -22,8 +22,8 @@ from tests.cluster.mover import Mover
 from tests.cluster.raw import RawConnection, address_of, bugs_in, eventually
 from tests.cluster.stocks import PostgresStock
 from tests.cluster.warehouse import Warehouse, differences
-from tests.databases import postgres_server
-from tests.events import create_topic
+from tests.support.databases import postgres_server
+from tests.support.events import create_topic
 
 __all__ = ["run"]  # a fixture
 

@@ -18,7 +18,7 @@ from confluent_kafka import KafkaError, Message, Producer
 from quorumlog.clients.projections import View
 from quorumlog.testing import LocalCluster
 from tests.cluster.leaders import leaders_of
-from tests.events import create_topic
+from tests.support.events import create_topic
 
 TOPIC, PARTITIONS, KEYS = "prices", 3, 2_000
 SETTINGS = {"segment_bytes": 65_536, "log_cleaner_backoff_ms": 100}

@@ -17,7 +17,7 @@ from tests.compose.image import judge_image
 from tests.compose.ledger import PARTITIONS, BrokenPromiseError, Ledger
 from tests.compose.secured import OTHER_HOST, OVERRIDES, judge_moved, judge_secured
 from tests.compose.stack import NODES, EngineError, Stack, build_image, compose_command, step
-from tests.events import create_topic
+from tests.support.events import create_topic
 
 TOPIC = "orders"
 

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.databases import MariaServer, PostgresServer, Server, maria_server, postgres_server
+from tests.support.databases import MariaServer, PostgresServer, Server, maria_server, postgres_server
 
 
 @pytest.fixture(scope="session")

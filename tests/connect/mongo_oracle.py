@@ -20,7 +20,7 @@ from quorumlog.connect.cdc import change_capture
 from quorumlog.connect.cdc.mongodb.connection import RAW
 from quorumlog.connect.cdc.mongodb.documents import STRICT
 from tests.connect.cdc_oracle import Trial, main
-from tests.databases import mongo_server
+from tests.support.databases import mongo_server
 
 NAMES = ("a", "bü.cher")
 NUMBERS = (int, float, Int64, lambda number: Decimal128(f"{number}.0"))

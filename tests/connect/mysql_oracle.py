@@ -22,7 +22,7 @@ from quorumlog.connect.cdc.errors import LostChangesError
 from quorumlog.connect.cdc.mysql import refresh
 from tests.connect.cdc_oracle import Trial, main
 from tests.connect.mysql_values import Type, Types
-from tests.databases import maria_server, mysql_server
+from tests.support.databases import maria_server, mysql_server
 
 NAMES = ("a", "bücher")
 REFUSED_TABLES_MAX = 100

@@ -28,7 +28,7 @@ from quorumlog.connect.cdc.postgres.values import kind_of
 from quorumlog.connect.cdc.source import TableFinding
 from tests.connect.cdc_oracle import Trial, main
 from tests.connect.postgres_values import KINDS, OWN_TYPES, draw_value
-from tests.databases import PostgresServer, own_directory, postgres_server
+from tests.support.databases import PostgresServer, own_directory, postgres_server
 
 NAMES = ("a", "b", "c")
 COLUMN_NAMES = ("v", "w", "x", "y", '"Z %"')

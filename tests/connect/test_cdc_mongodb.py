@@ -29,7 +29,7 @@ from quorumlog.connect.cdc.streaming import StreamRun
 from quorumlog.connect.errors import TransientClusterError, TransientDatabaseError
 from tests.connect.cdc_events import FOLDER, Memory, assert_same_as_debezium, capture, values_of
 from tests.connect.mongo_tape import SEND, Tape, checked
-from tests.databases import MongoServer, mongo_server
+from tests.support.databases import MongoServer, mongo_server
 
 MODE = os.environ.get("QUORUMLOG_TEST_MONGODB")
 TAPES = Path(__file__).parent / "mongo_tapes"

@@ -25,7 +25,7 @@ from quorumlog.connect.cdc.streaming import StreamRun
 from quorumlog.connect.errors import TransientClusterError, TransientDatabaseError
 from tests.connect.cdc_events import FOLDER, Memory, assert_same_as_debezium, capture, values_of, wait_for_turn
 from tests.connect.mysql_oracle import run_seed
-from tests.databases import MariaServer, mysql_server
+from tests.support.databases import MariaServer, mysql_server
 
 IS_MYSQL = bool(os.environ.get("QUORUMLOG_TEST_MYSQL"))
 TABLE = "CREATE TABLE a (id int PRIMARY KEY, version int)"

@@ -15,7 +15,7 @@ from quorumlog.connect.errors import TransientClusterError
 from tests.connect import cdc_events
 from tests.connect.cdc_events import FOLDER, Memory, assert_same_as_debezium
 from tests.connect.postgres_oracle import empty_database
-from tests.databases import PostgresServer
+from tests.support.databases import PostgresServer
 
 
 @pytest.fixture

@@ -17,7 +17,7 @@ from quorumlog.connect.cdc.postgres import connection, snapshot, tracker
 from quorumlog.testing import Cluster
 from tests.connect.cdc_oracle import Trial
 from tests.connect.postgres_oracle import compare, empty_database, findings_of
-from tests.databases import PostgresServer, own_directory, postgres_server
+from tests.support.databases import PostgresServer, own_directory, postgres_server
 
 PLAIN = "CREATE TABLE a (id int PRIMARY KEY, v int); INSERT INTO a VALUES (1)"
 PARTED = "CREATE TABLE a (id int {}, v int) PARTITION BY RANGE (id); CREATE TABLE p PARTITION OF a DEFAULT"

@@ -18,7 +18,7 @@ from quorumlog.connect.outbox.following import ReplicatedRows
 from quorumlog.connect.outbox.relay import Heartbeat, Lease, Paused, Published, ReadRows, Relay, Row, Rows
 from quorumlog.connect.outbox.tail import OutboxTail
 from tests.connect.outbox_world import Process, World
-from tests.databases import PostgresServer
+from tests.support.databases import PostgresServer
 
 SEEDS = 200
 SLOTS = "FROM pg_replication_slots WHERE starts_with(slot_name, 'quorumlog_outbox_')"

@@ -21,7 +21,7 @@ from quorumlog.connect import outbox
 from quorumlog.connect.outbox import database as database_module
 from quorumlog.connect.outbox.database import DatabaseError, OutboxDatabase, url_of
 from quorumlog.connect.outbox.relay import AcquireLease, BlockedEvents, Heartbeat, ReadRows
-from tests.databases import PostgresServer
+from tests.support.databases import PostgresServer
 
 
 @pytest.fixture

@@ -15,10 +15,10 @@ from collections import Counter
 from contextlib import ExitStack, closing, suppress
 from pathlib import Path
 
-from tests import databases
 from tests.clients.tools import java_command
 from tests.docs.blocks import ROOT
 from tests.docs.inventory import PAGES, RUN, UNKNOWN, Part, Plan, Step, blocks_of, chosen, parts_of, replaced
+from tests.support import databases
 
 ISOLATED = ("unshare", "--map-root-user", "--net", "--pid", "--kill-child", "--mount-proc")
 TIMEOUT_S = 900

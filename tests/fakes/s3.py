@@ -13,7 +13,7 @@ from urllib.parse import parse_qsl, unquote, urlsplit
 
 from quorumlog.host.object_stores import open_object_store
 from quorumlog.host.objects import ObjectStore
-from tests.seaweed import KEYS
+from tests.support.seaweed import KEYS
 
 
 class Request(NamedTuple):

@@ -9,7 +9,7 @@ from quorumlog.admin import Servers
 from quorumlog.testing import Cluster, MemoryObjects
 from tests.gateway.client import serving
 from tests.gateway.test_stateless import events
-from tests.losing import fail_over, restored, send, transact
+from tests.support.losing import fail_over, restored, send, transact
 from tests.tiering.shop import QUICK, TIERED
 
 STREAM, PAGE = "/topics/orders/events", "/topics/orders/partitions/0/records"

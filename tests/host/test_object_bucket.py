@@ -17,8 +17,8 @@ from quorumlog.host.objects import NoSuchObject, ObjectExists, ObjectLocked, Obj
 from tests.fakes.s3 import FakeS3, Response, refusal, serving
 from tests.fakes.s3_errors import PERMANENT, TEMPORARY
 from tests.host.certificates import make_authority
-from tests.seaweed import KEYS, environment
 from tests.stores.servers import AZURE_KEY, GOOGLE_KEY
+from tests.support.seaweed import KEYS, environment
 
 SLOW_DOWN, NOT_IMPLEMENTED, DENIED = refusal(503, "SlowDown"), refusal(501, "NotImplemented"), refusal(403, "AccessDenied")
 

@@ -21,7 +21,7 @@ from quorumlog.host.object_urls import parse_object_url
 from quorumlog.host.objects import ObjectLocked, ObjectStoreError
 from quorumlog.local.memory.objects import MemoryObjects, ObjectFaults
 from quorumlog.node.config import ConfigError, load_config
-from tests.seaweed import KEYS, READ_ONLY_KEYS, seaweed_server
+from tests.support.seaweed import KEYS, READ_ONLY_KEYS, seaweed_server
 
 run = asyncio.run
 

@@ -22,11 +22,11 @@ from psycopg.rows import dict_row
 from pyiceberg.catalog import load_catalog
 
 from quorumlog.connect.lake.state import table_name
-from tests.databases import postgres_server
 from tests.lake import engines, histories
 from tests.lake.engines import Spark, SparkError, in_duckdb
 from tests.lake.scene import LakeHarness
 from tests.lake.test_values import avro, logical
+from tests.support.databases import postgres_server
 
 pytestmark = [pytest.mark.nightly, pytest.mark.needs("java"), pytest.mark.timeout(900)]
 COMMAND = (sys.executable, "-m", "quorumlog.cli.main")

@@ -9,7 +9,7 @@ from quorumlog.connect.lake.errors import LakeError
 from quorumlog.connect.lake.state import read_state
 from quorumlog.testing import Cluster
 from tests.lake.scene import LakeHarness
-from tests.losing import Fragile, promote, send, transact
+from tests.support.losing import Fragile, promote, send, transact
 
 FIELDS_OF_996E0CD2 = "topic topic_id number offsets epochs kind rows rejected skipped committed_ms staged"
 

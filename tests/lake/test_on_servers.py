@@ -16,10 +16,10 @@ from pyiceberg.catalog import load_catalog
 from quorumlog.connect.lake.iceberg_files import URL
 from quorumlog.connect.lake.store import LakeStore
 from quorumlog.testing import LocalCluster
-from tests.events import order_lines
 from tests.lake.rest_catalogue import served
 from tests.lake.scene import LakeHarness, query
-from tests.seaweed import environment, seaweed_server
+from tests.support.events import order_lines
+from tests.support.seaweed import environment, seaweed_server
 
 pytestmark = pytest.mark.slow
 KILLS = 10

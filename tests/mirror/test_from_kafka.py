@@ -11,9 +11,9 @@ from tests.clients.cache import LackingError
 from tests.clients.kafka_peer import KafkaCluster
 from tests.clients.stage import eventually
 from tests.cluster.barriers import wait_for_markers, wait_for_metadata
-from tests.events import create_topic
-from tests.machine import leave_out
 from tests.mirror.operating import TIMEOUT_S, create, data, producer_of, read, run
+from tests.support.events import create_topic
+from tests.support.machine import leave_out
 
 pytestmark = [pytest.mark.process, pytest.mark.needs("java"), pytest.mark.nightly, pytest.mark.timeout(900)]
 

@@ -8,9 +8,9 @@ from tests.clients.cache import LackingError
 from tests.clients.kafka_peer import KafkaCluster
 from tests.clients.stage import eventually
 from tests.docs.blocks import ROOT, follow
-from tests.machine import leave_out
 from tests.mirror.old_kafka import OldKafka
 from tests.mirror.operating import TIMEOUT_S, acl, create, data, producer_of, read, wait_for, write
+from tests.support.machine import leave_out
 
 pytestmark = [pytest.mark.process, pytest.mark.needs("java"), pytest.mark.nightly, pytest.mark.timeout(900)]
 

@@ -16,7 +16,7 @@ from quorumlog.raft.pysyncobj_core import AT_ONCE, Core
 from quorumlog.raft.pysyncobj_guard import use_clock_and_rng
 from tests.fakes.clock import SimClock
 from tests.fakes.store import SimStore
-from tests.sources import code_mentions
+from tests.support.sources import code_mentions
 
 
 class Owner:

@@ -18,7 +18,7 @@ from quorumlog.host.object_stores import open_object_store
 from quorumlog.host.objects import ObjectStore
 from tests.fakes.s3 import Request, Response, serving
 from tests.host.certificates import make_authority
-from tests.seaweed import KEYS, TIMEOUT_S, environment, seaweed_server
+from tests.support.seaweed import KEYS, TIMEOUT_S, environment, seaweed_server
 from tests.tiering.shop import until
 
 AZURE_KEY = base64.b64encode(b"key of the account").decode()

@@ -10,8 +10,8 @@ from quorumlog.host import object_bucket
 from quorumlog.host.object_stores import open_object_store
 from quorumlog.host.objects import ObjectStoreError
 from quorumlog.testing import LocalCluster
-from tests.events import made_up, numbered, produce_all
 from tests.stores.servers import SERVERS
+from tests.support.events import made_up, numbered, produce_all
 from tests.tiering.shop import TIERED, TIMEOUT_S, is_backed_up, read, until, wait_uploaded
 
 pytestmark = [pytest.mark.nightly, pytest.mark.timeout(300)]

@@ -20,9 +20,9 @@ from quorumlog.local.processes import Process, spawn
 from tests.clients import cache
 from tests.clients.peers import Peer
 from tests.cluster.barriers import wait_for_markers
-from tests.events import Found, create_topic, made_up, numbered, produce_all, read_all
 from tests.streams.engines import JVM, LOGGING
 from tests.streams.faults import Killer
+from tests.support.events import Found, create_topic, made_up, numbered, produce_all, read_all
 
 TOOL = "org.apache.kafka.tools.TransactionalMessageCopier"
 COPIERS, TRANSACTION_SIZE = 3, 50

@@ -7,7 +7,7 @@ import sys
 from dataclasses import dataclass
 from typing import Self
 
-from tests.events import Event, numbered, order_lines
+from tests.support.events import Event, numbered, order_lines
 from tools.bench.load.records import real_lines
 
 COUNTRIES = ("United Kingdom", "Germany", "France", "EIRE", "Spain")

@@ -12,12 +12,12 @@ from pathlib import Path
 import confluent_kafka
 
 from tests.clients.peers import Peer
-from tests.events import EventProducer, create_topic
 from tests.streams.engines import CUSTOMERS, LINES, Engine, KafkaStreams, StreamsProtocol, Workspace
 from tests.streams.faults import Killer
 from tests.streams.judging import Told, judge_joined, judge_last, judge_totals, latest
 from tests.streams.lines import Work
 from tests.streams.reading import Reader
+from tests.support.events import EventProducer, create_topic
 
 PARTITIONS = 4
 FIRST = 200  # lines, that engines show by that they are at work

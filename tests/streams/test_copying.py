@@ -2,8 +2,8 @@
 
 import pytest
 
-from tests.events import Found
 from tests.streams.copying import compare
+from tests.support.events import Found
 
 GIVEN = [Found(0, 0, b"a", 0), Found(0, 1, b"b", 2), Found(1, 0, b"c", 1)]
 

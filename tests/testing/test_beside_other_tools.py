@@ -14,7 +14,7 @@ import time_machine
 from confluent_kafka import Consumer, Producer
 
 from quorumlog.testing import Cluster, LocalClusterError, Record
-from tests.sources import code_mentions
+from tests.support.sources import code_mentions
 
 ROOT = Path(__file__).parents[2]
 forks = pytest.mark.skipif(not hasattr(os, "fork"), reason="this system cannot fork")

@@ -16,7 +16,7 @@ from quorumlog.admin import Admin, TopicPartition
 from quorumlog.testing import LocalCluster
 from tests.clients import cache
 from tests.clients.kafka_peer import LOGGING, QUICK, QUICK_JVM, KafkaCluster
-from tests.events import create_topic
+from tests.support.events import create_topic
 
 TOPIC, PLAIN, ROUNDS, RECORDS = "tiered", 50, 12, 10
 BEGAN_MS = int(time.time() * 1000) - 600_000

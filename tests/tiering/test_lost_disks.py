@@ -11,8 +11,8 @@ from confluent_kafka import Consumer
 from quorumlog.admin import Admin
 from quorumlog.host.object_stores import open_object_store
 from quorumlog.testing import LocalCluster, LocalClusterError
-from tests.events import made_up, numbered, order_lines, produce_all
-from tests.seaweed import environment, seaweed_server
+from tests.support.events import made_up, numbered, order_lines, produce_all
+from tests.support.seaweed import environment, seaweed_server
 from tests.tiering.shop import TIERED, TIMEOUT_S, is_backed_up, read, until, wait_uploaded
 
 pytestmark = [pytest.mark.slow, pytest.mark.process, pytest.mark.timeout(600)]

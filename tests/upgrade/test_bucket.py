@@ -8,7 +8,7 @@ import pytest
 
 from quorumlog.admin import Admin
 from quorumlog.testing import LocalCluster
-from tests.events import made_up, numbered, produce_all
+from tests.support.events import made_up, numbered, produce_all
 from tests.tiering.shop import QUICK, TIERED, TIMEOUT_S, read, until, wait_uploaded
 
 from .released import RELEASES, WORKING_TREE, Program, install

@@ -14,7 +14,7 @@ from quorumlog.local.cluster import LocalProcesses
 from quorumlog.local.layout import LocalClusterError
 from quorumlog.wire.batches import iterate_headers
 from tests.cluster.segments import segment_files
-from tests.events import EventProducer, create_topic, judge, made_up, numbered, read_all
+from tests.support.events import EventProducer, create_topic, judge, made_up, numbered, read_all
 
 from .released import RELEASES, WORKING_TREE, Program, install, running
 from .test_upgrade import features

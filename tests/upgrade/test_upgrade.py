@@ -21,7 +21,7 @@ from quorumlog.local.cluster import LocalProcesses, quoted_log
 from quorumlog.local.controls import TEST_SETTINGS
 from quorumlog.local.layout import ReservedPorts
 from tests.cluster.leaders import wait_in_sync
-from tests.events import EventProducer, create_topic, judge, made_up, numbered, read_all
+from tests.support.events import EventProducer, create_topic, judge, made_up, numbered, read_all
 
 from .released import RELEASES, Program
 

@@ -13,7 +13,7 @@ import click
 
 from quorumlog.testing import LocalCluster
 from tests.clients.jobs.processes import worker_process
-from tests.redis_server import redis_server
+from tests.support.redis_server import redis_server
 from tools.bench import celery_app
 
 WARM_SHARE = 0.2

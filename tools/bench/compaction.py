@@ -19,7 +19,7 @@ from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaException, Producer
 
 from quorumlog.admin import Admin
 from quorumlog.testing import LocalCluster
-from tests.events import create_topic
+from tests.support.events import create_topic
 from tools.bench.cores import Cores
 from tools.bench.crew import Crew, WorkersGate
 

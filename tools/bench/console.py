@@ -18,7 +18,7 @@ from confluent_kafka import Producer
 
 from quorumlog.admin import Admin
 from quorumlog.testing import LocalCluster
-from tests.events import Event, order_lines
+from tests.support.events import Event, order_lines
 from tools.bench.deployed import DEPLOYED
 from tools.bench.load.records import LINES_MAX, real_lines
 from tools.bench.meters import Meter
@@ -239,7 +239,7 @@ def _console(cluster: LocalCluster) -> Iterator[Running]:
 
 @contextmanager
 def _page() -> Iterator["Page"]:
-    from tests.machine import find_chromium
+    from tests.support.machine import find_chromium
     from tests.web.browsing import WIDE, chromium
 
     if not find_chromium():

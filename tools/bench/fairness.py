@@ -17,7 +17,7 @@ from confluent_kafka import Producer
 
 from quorumlog.cli.main import quorumlog
 from quorumlog.testing import LocalCluster
-from tests.events import create_topic
+from tests.support.events import create_topic
 from tools.bench.cores import decide
 from tools.bench.crew import run_clients
 from tools.bench.meters import cpu_s

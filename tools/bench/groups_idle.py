@@ -19,7 +19,7 @@ from quorumlog.testing import LocalCluster
 from quorumlog.wire.errors import ErrorCode
 from tests.cluster.leaders import leaders_of
 from tests.cluster.raw import RawConnection
-from tests.events import create_topic
+from tests.support.events import create_topic
 from tools.bench.groups_load import OFFSETS_TOPIC, begin_coordinating, shard_of
 from tools.bench.groups_peers import cluster_on, output_option, show
 

@@ -22,7 +22,7 @@ from quorumlog.wire.errors import ErrorCode
 from tests.clients.stage import java_hash
 from tests.cluster.leaders import leaders_of, wait_in_sync
 from tests.cluster.raw import RawConnection
-from tests.events import create_topic
+from tests.support.events import create_topic
 from tools.bench.groups_peers import cluster_on, median_and_worst, output_option, peer_option, show, told
 
 OFFSETS_TOPIC = "__consumer_offsets"

@@ -12,7 +12,7 @@ import click
 
 from tests.cluster.group_member import MemberConfig
 from tests.cluster.group_stage import Load, Members, begin_at_zero
-from tests.events import create_topic
+from tests.support.events import create_topic
 from tools.bench.groups_peers import cluster_on, median_and_worst, output_option, peer_option, show, told
 
 PARTITIONS, MEMBERS = 24, 6

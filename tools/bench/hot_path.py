@@ -24,7 +24,7 @@ from quorumlog.partitions.appending import Appender
 from quorumlog.testing import LocalCluster
 from quorumlog.wire.batches import iterate_headers
 from tests.cluster.raw import eventually
-from tests.events import create_topic
+from tests.support.events import create_topic
 from tools.bench.cores import decide
 from tools.bench.crew import Crew, run_clients
 from tools.bench.load import producing

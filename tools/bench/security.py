@@ -17,7 +17,7 @@ from confluent_kafka.admin import AdminClient
 from tests.clients.access import LISTENER, PROTOCOL, Access, Gate
 from tests.clients.kafka_peer import KafkaCluster, Setup
 from tests.cluster.listeners import ListenersCluster, cluster_with
-from tests.events import create_topic
+from tests.support.events import create_topic
 from tools.bench.contestants import kafka
 from tools.bench.cores import decide
 from tools.bench.crew import Client, run_clients

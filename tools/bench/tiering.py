@@ -17,8 +17,8 @@ import click
 from confluent_kafka import Consumer, Producer, TopicPartition
 
 from quorumlog.testing import LocalCluster
-from tests import seaweed
 from tests.cluster.raw import batch, eventually, leader_of, produce, to_leader
+from tests.support import seaweed
 from tools.bench import delayed_store_node
 from tools.bench.meters import cpu_s, resident_mib
 from tools.bench.tiering_year import measure_year

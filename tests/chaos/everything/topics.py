@@ -5,7 +5,7 @@ import json
 from tests.chaos.faults.maintenance import quorumlog
 from tests.chaos.tiered_target import CONFIGS as TIERED
 from tests.cluster.group_settings import configure_group
-from tests.events import create_topic
+from tests.support.events import create_topic
 
 from .plan import Feature, Topic
 

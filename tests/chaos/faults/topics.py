@@ -13,7 +13,7 @@ from confluent_kafka.admin import AdminClient
 
 from tests.chaos.faults.fault import Fault, Struck
 from tests.chaos.stage import Disorder, FaultContext
-from tests.events import create_topic, judge, made_up, numbered, produce_all, read_all
+from tests.support.events import create_topic, judge, made_up, numbered, produce_all, read_all
 
 RECORDS = 300
 TRY_S = 30.0

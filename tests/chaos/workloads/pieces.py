@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator
 from kafka.partitioner.default import murmur2
 
 from quorumlog.chaos.load.pieces import Piece
-from tests.events import made_up, order_lines
+from tests.support.events import made_up, order_lines
 
 REAL_EVENTS = "QUORUMLOG_REAL_EVENTS"
 NO_KEY_GIVEN = b"nobody"  # clients differ in whether an empty key picks a partition

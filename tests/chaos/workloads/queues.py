@@ -13,7 +13,7 @@ from quorumlog.checker.history import Operation, Outcome, Queued
 from tests.cluster.group_settings import configure_group
 from tests.cluster.libraries import Confluent, Message
 from tests.cluster.raw import RawConnection
-from tests.events import create_topic
+from tests.support.events import create_topic
 
 from .queue_members import QueueMember
 from .share_clients import Subscription

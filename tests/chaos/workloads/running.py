@@ -16,7 +16,7 @@ from quorumlog.chaos.load.threads import join
 from quorumlog.chaos.load.transactions import MOVED, TRANSACTIONAL, TransactionalWork, isolated_writer
 from quorumlog.chaos.load.transactors import Transactor
 from quorumlog.checker.history import HistoryWriter, Operation
-from tests.events import create_topic
+from tests.support.events import create_topic
 
 from .group_members import Asker, GroupMember
 from .group_watch import GroupCounts

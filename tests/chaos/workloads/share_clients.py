@@ -15,7 +15,7 @@ from quorumlog.chaos.load.isolated import IsolatedClient
 from quorumlog.chaos.load.transacting import Unusable
 from quorumlog.chaos.load.values import name_in
 from quorumlog.checker.history import Outcome, Queued
-from tests.events import place_of
+from tests.support.events import place_of
 
 ASSERTION = "!rkb->rkb_share_fetch_session.toppars_to_add"
 POLL_S, COMMIT_S = 0.2, 5.0

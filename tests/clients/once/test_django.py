@@ -19,8 +19,8 @@ from quorumlog.connect import outbox
 from quorumlog.testing import Cluster
 from tests.cli.queueing import send
 from tests.clients.stage import eventually
-from tests.databases import postgres_server
-from tests.machine import POSTGRES_USER
+from tests.support.databases import postgres_server
+from tests.support.machine import POSTGRES_USER
 
 pytestmark = pytest.mark.slow
 PAGE = Path(__file__).parents[3] / "docs" / "features" / "django.md"

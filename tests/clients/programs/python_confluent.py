@@ -12,7 +12,7 @@ from confluent_kafka.admin import AdminClient, ConfigEntry, ConfigResource, Reso
 
 from tests.clients.programs.serving import Consumer, Program, Transactor, Unsupported, serve, text_of
 from tests.cluster.libraries import TIMEOUT_S, Confluent, Message, Refused
-from tests.events import place_of
+from tests.support.events import place_of
 
 PRODUCER_FENCED = 90
 TYPES = {"topic": ResourceType.TOPIC, "broker": ResourceType.BROKER, "group": ResourceType.GROUP}

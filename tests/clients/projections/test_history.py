@@ -9,7 +9,7 @@ import pytest
 
 from quorumlog.clients.projections import View
 from quorumlog.testing import Cluster
-from tests.losing import Fragile, fail_over, send, transact
+from tests.support.losing import Fragile, fail_over, send, transact
 
 ONLY_FOR_LIBRDKAFKA = {"ssl.crl.location": "unused"}
 

@@ -16,7 +16,7 @@ from sqlalchemy import Engine, create_engine
 from quorumlog.clients.once import Consumer, GapError, move_to, offsets_of
 from quorumlog.clients.projections import Projection, View, ViewError, topics, view
 from quorumlog.testing import Cluster
-from tests.events import create_topic
+from tests.support.events import create_topic
 
 pytestmark = pytest.mark.timeout(300)
 

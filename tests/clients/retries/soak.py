@@ -11,7 +11,7 @@ from random import Random
 from quorumlog.testing import LocalCluster
 from tests.clients.retries.judging import Trial
 from tests.clients.retries.service import KILLS, TOO_LARGE
-from tests.events import create_topic
+from tests.support.events import create_topic
 
 NAMES = ("a", "b")
 FINISH_S = 600.0

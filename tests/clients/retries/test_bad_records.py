@@ -13,7 +13,7 @@ from quorumlog.admin.records.reading import Reader
 from quorumlog.admin.records.replay import Replay, to_source
 from quorumlog.clients import retries
 from quorumlog.testing import Cluster
-from tests.events import create_topic
+from tests.support.events import create_topic
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(120)]
 

@@ -13,7 +13,7 @@ from quorumlog.clients.retries.cluster import KafkaCluster
 from quorumlog.clients.retries.records import Output, Spot
 from quorumlog.clients.retries.worker import GroupOffset, Unready
 from quorumlog.testing import Cluster
-from tests.events import create_topic
+from tests.support.events import create_topic
 
 pytestmark = pytest.mark.slow
 Found = TypeVar("Found")

@@ -11,7 +11,7 @@ from pathlib import Path
 from quorumlog.testing import LocalCluster
 from tests.clients import cache
 from tests.docs.pages import ISOLATED
-from tests.redis_server import redis_server
+from tests.support.redis_server import redis_server
 
 VERSION, SHA256 = "5.7.0", "6a5dfcf6662287204f009a02002b9e66c83d4105e47ebabdc7079108772fc6f0"
 TEST_TIMEOUT_S, RUN_TIMEOUT_S = 300, 2400

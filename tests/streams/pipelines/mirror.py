@@ -11,11 +11,11 @@ from confluent_kafka.admin import AdminClient, ConfigResource
 from tests.clients.peers import Quorumlog
 from tests.clients.stage import eventually
 from tests.cluster.leaders import leaders_of
-from tests.events import create_topic
 from tests.streams.engines import Instance, Workspace
 from tests.streams.pipelines.pipeline import GROUP, PARTITIONS, STANDSTILL_S, Pipeline, committed
 from tests.streams.pipelines.rows import customer_of, text_of
 from tests.streams.pipelines.workers import WORKER, free_port, java_command
+from tests.support.events import create_topic
 
 TOPIC, COPY = "rows", "old.rows"
 SETTING, VALUE = "retention.ms", "123456789"

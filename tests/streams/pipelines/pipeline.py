@@ -7,10 +7,10 @@ from dataclasses import dataclass, field
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, TopicPartition
 
-from tests.events import create_topic
 from tests.streams.engines import Instance, Workspace
 from tests.streams.pipelines.rows import TEXT
 from tests.streams.run import KEPT
+from tests.support.events import create_topic
 
 PARTITIONS = 3
 FIRST = 30  # rows that exist before the pipeline starts

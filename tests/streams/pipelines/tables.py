@@ -12,11 +12,11 @@ import sqlalchemy
 from sqlalchemy.exc import OperationalError
 
 from tests.clients.cache import LackingError
-from tests.databases import Server, maria_server, postgres_server
-from tests.machine import programs_of_postgres
 from tests.streams.pipelines.pipeline import POLL_S, STANDSTILL_S
 from tests.streams.pipelines.rows import CUSTOMERS, customer_of, text_of
 from tests.streams.pipelines.workers import free_port
+from tests.support.databases import Server, maria_server, postgres_server
+from tests.support.machine import programs_of_postgres
 
 WRITERS = 3
 assert CUSTOMERS % WRITERS == 0, "each customer must have one writer, or its rows have no order"

@@ -4,7 +4,7 @@ import itertools
 import os
 from collections.abc import Iterator
 
-from tests.events import made_up, order_lines
+from tests.support.events import made_up, order_lines
 
 CHUNK = 500  # records that one call hands to librdkafka, and that go to one partition in a row
 REAL_EVENTS = "QUORUMLOG_REAL_EVENTS"

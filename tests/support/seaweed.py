@@ -13,7 +13,7 @@ from pathlib import Path
 
 from quorumlog.host.object_stores import open_object_store
 from quorumlog.host.objects import ObjectStore, ObjectStoreError
-from tests.machine import require
+from tests.support.machine import require
 
 TIMEOUT_S = 120.0
 BUCKET = "logs"

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests import machine
+from tests.support import machine
 
 
 def refuses() -> None:

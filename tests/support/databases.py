@@ -16,7 +16,7 @@ from typing import Any
 import pymongo
 import pymysql
 
-from tests.machine import POSTGRES_USER, programs_of_postgres, require
+from tests.support.machine import POSTGRES_USER, programs_of_postgres, require
 
 TIMEOUT_S = 60.0
 Words = Sequence[str | Path]
