@@ -16,6 +16,7 @@ from typing import NoReturn
 
 from quorumlog.host.readiness import unready_reason
 from quorumlog.host.support import why_node_unsupported
+from quorumlog.host.waiting import attempts
 from quorumlog.local.busy_ports import refuse_taken_ports
 from quorumlog.local.layout import (
     ClusterLayout,
@@ -322,18 +323,15 @@ class LocalProcesses:
     def wait_ready(self, node_ids: Sequence[int] | None = None, *, timeout_s: float = START_TIMEOUT_S) -> None:
         """Wait until nodes (all by default) answer /readyz with 200. Raises LocalClusterError if one exits or time runs out."""
         waiting = self.nodes if node_ids is None else [self.node(node_id) for node_id in node_ids]
-        began = time.monotonic()
-        deadline = began + timeout_s
-        while waiting:
+        for _ in attempts(timeout_s, pause_s=lambda passed_s: POLL_S if passed_s < SLOW_AFTER_S else SLOW_POLL_S):
             reasons = {node.node_id: unready_reason(node.http) for node in waiting}
             waiting = [node for node in waiting if reasons[node.node_id]]
+            if not waiting:
+                return
             for node in waiting:
                 self._refuse_exited(node)
-            if waiting and time.monotonic() > deadline:
-                self._give_up(waiting, reasons, timeout_s)
-            if waiting:
-                self._on_wait()
-                time.sleep(POLL_S if time.monotonic() < began + SLOW_AFTER_S else SLOW_POLL_S)
+            self._on_wait()
+        self._give_up(waiting, reasons, timeout_s)
 
     def _give_up(self, waiting: Sequence[LocalNode], reasons: Mapping[int, str], timeout_s: float) -> NoReturn:
         """Raise the error for nodes that were not ready in time: StillCopying if all of them are only catching up."""

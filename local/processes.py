@@ -13,7 +13,6 @@ import signal
 import subprocess
 import sys
 import threading
-import time
 from collections.abc import Callable, Collection, Mapping, Sequence
 from concurrent.futures import Future
 from pathlib import Path
@@ -21,6 +20,7 @@ from typing import TypeVar
 
 import psutil
 
+from quorumlog.host.waiting import attempts
 from quorumlog.local.layout import LocalClusterError
 
 LAUNCHER = Path(__file__).with_name("die_with_parent.py")
@@ -177,7 +177,7 @@ def wait_for_effect(pid: int, number: signal.Signals, timeout_s: float) -> bool:
     """Wait until a signal has ended, paused or resumed the process. Return False if that takes longer than `timeout_s`."""
     if number in (signal.SIGKILL, signal.SIGTERM):
         return wait_gone(pid, timeout_s)
-    return _poll_until(lambda: is_paused(pid) == (number == signal.SIGSTOP), timeout_s, pause_s=0.001)
+    return any(is_paused(pid) == (number == signal.SIGSTOP) for _ in attempts(timeout_s, pause_s=0.001))
 
 
 def wait_gone(pid: int, timeout_s: float) -> bool:
@@ -187,22 +187,13 @@ def wait_gone(pid: int, timeout_s: float) -> bool:
     except ProcessLookupError:
         return True
     except (AttributeError, OSError):  # macOS, Linux before 5.3, some containers and the Pythons of conda-forge lack the call
-        return _poll_until(lambda: _has_ended(pid), timeout_s, pause_s=0.005)
+        return any(_has_ended(pid) for _ in attempts(timeout_s, pause_s=0.005))
     try:
         poller = select.poll()
         poller.register(descriptor, select.POLLIN)
         return bool(poller.poll(timeout_s * 1000))
     finally:
         os.close(descriptor)
-
-
-def _poll_until(is_done: Callable[[], bool], timeout_s: float, *, pause_s: float) -> bool:
-    deadline = time.monotonic() + timeout_s
-    while not is_done():
-        if time.monotonic() > deadline:
-            return False
-        time.sleep(pause_s)
-    return True
 
 
 def _has_ended(pid: int) -> bool:
