@@ -8,13 +8,14 @@ from quorumlog.wire.wording import join_limited
 
 from . import elections, records
 from .configs.maintenance import without_node
+from .configs.share import DEAD_LETTER_OWNER
 from .configs.subscription import OWNER
 from .configs.topic import MIN_INSYNC_REPLICAS, TOPIC_SETTINGS
 from .draft import Draft
 from .features.conflicts import why_level_is_needed
 from .features.shares import DROPPED_SUBSCRIPTION_SETTINGS, SUBSCRIPTION_ADDITIONS
 from .image import CLUSTER_DEFAULT, FIRST_BROKER_EPOCH, NO_LEADER, Broker
-from .levels import DISASTER_RECOVERY, FEATURE, HOSTS, SERVICES, SUPPORTED
+from .levels import DISASTER_RECOVERY, FEATURE, HOSTS, OWNED_DEAD_LETTERS, SERVICES, SUPPORTED
 from .records import BrokerChange, ConfigRecord, LevelRecord, ProducerIds, ResourceKind
 from .requests import (
     NOT_YET,
@@ -195,8 +196,17 @@ def update_level(draft: Draft, sessions: Sessions, request: UpdateLevel) -> Done
         for name, settings in sorted(draft.image.subscription_configs.items()) if wanted < SUBSCRIPTION_ADDITIONS.level else ():
             dropped = (key for key in DROPPED_SUBSCRIPTION_SETTINGS if key in settings)
             draft.add_all([ConfigRecord(ResourceKind.SUBSCRIPTION, name, key, None) for key in dropped])
+        for name in _groups_losing_owner(draft, wanted):
+            draft.add(ConfigRecord(ResourceKind.GROUP, name, DEAD_LETTER_OWNER, None))
         draft.add(LevelRecord(wanted))
     return Done()
+
+
+def _groups_losing_owner(draft: Draft, level: int) -> list[str]:
+    """Return the groups whose dead-letter settings have an owner that this level cannot store."""
+    if level >= OWNED_DEAD_LETTERS:
+        return []
+    return sorted(name for name, settings in draft.image.group_configs.items() if DEAD_LETTER_OWNER in settings)
 
 
 def _why_not(draft: Draft, sessions: Sessions, request: UpdateLevel) -> str | None:
@@ -222,6 +232,9 @@ def _why_not(draft: Draft, sessions: Sessions, request: UpdateLevel) -> str | No
     if request.direction is Direction.SAFE_DOWNGRADE and wanted < SUBSCRIPTION_ADDITIONS.level and owned:
         loss = f"the subscriptions {join_limited(owned)} would push even if their owners may not read"
         return f"level {wanted} has no owners, so {loss}. Choose an unsafe downgrade"
+    if request.direction is Direction.SAFE_DOWNGRADE and (groups := _groups_losing_owner(draft, wanted)):
+        loss = f"the groups {join_limited(groups)} would copy even records that their owners may not read"
+        return f"level {wanted} has no owners of dead-letter topics, so {loss}. Choose an unsafe downgrade"
     for node_id, broker in sorted(draft.image.brokers.items()):
         levels = sessions.levels.get(node_id)
         if levels is None or (wanted != current and broker.fenced):

@@ -192,8 +192,10 @@ class Node:
             config, self.leading, self.controller_client, new_uuid=host.new_uuid, is_fresh=self._is_fresh
         )
         self._cold_reads = ColdReads([self._workers[name] for name in READERS_FOR_CLIENTS])
+        self._authorizer = Authorizer(lambda: self.cluster.image, config.access_policy)
         self.features = self._make_features()
         self.audit = self.features.audit_log
+        self._authorizer.on_denied = self.audit.denied
         self.throttling = Throttling(host.clock)
         self.cluster.subscribe(self.throttling.on_image)
         self.clients = ClientConnections(
@@ -390,6 +392,7 @@ class Node:
             forwarder=self.forwarder,
             controller=self.controller_client,
             topic_auto_creator=self._topic_auto_creator,
+            authorizer=self._authorizer,
             groups=self._groups,
             cold_reads=self._cold_reads,
             run_in_thread=LargeRequests(self._workers["records"], self.host.clock.now).run,
@@ -445,7 +448,7 @@ class Node:
             answer_room=self.clients.answer_room,
             reserve_answer_room=self.clients.answers.reserve,
             authenticator=self._make_authenticator(),
-            authorizer=Authorizer(lambda: self.cluster.image, config.access_policy, self.audit.denied),
+            authorizer=self._authorizer,
             api_versions={key: api.advertised_versions for key, api in API_TABLE.items()},
         )
 

@@ -2,7 +2,7 @@
 
 A mirror writes topics and ACLs, a tenant grants permissions, the balancer moves replicas, and a share group writes to its
 dead-letter topic. The client must be allowed to do these things itself. ALTER on the cluster suffices for all of them, because it
-can grant any permission. `subscriptions.py` has the rules of push subscriptions.
+can grant any permission. `subscriptions.py` has the rules of push subscriptions, and `dead_letters.py` the later check of copies.
 """
 
 import re
@@ -86,7 +86,7 @@ def _subject(required: Requirement) -> str:
     return f"all {kind}s with the prefix {required.name[:249]!r}" if required.name else f"all {kind}s"
 
 
-def _settings_after(current: Settings, resource: ResourceChanges) -> dict[str, str]:
+def settings_after(current: Settings, resource: ResourceChanges) -> dict[str, str]:
     """Return the settings that a resource will have if the controller accepts the changes."""
     settings = {} if resource.replaces else dict(current)
     for change in resource.changes:
@@ -109,7 +109,7 @@ def _is_on(settings: Settings, key: str) -> bool:
 def _of_tenant(image: Image, resource: ResourceChanges) -> Iterator[Requirement]:
     """Yield the requirement for creating or deleting a tenant, or for changing its users."""
     old: Settings = image.access.tenants.get(resource.name, {})
-    added_or_removed = old.keys() ^ _settings_after(old, resource).keys()
+    added_or_removed = old.keys() ^ settings_after(old, resource).keys()
     if any(key == tenant.PREFIX or key.startswith(tenant.USER) for key in added_or_removed):
         yield Requirement("a tenant's prefix and users decide who has permissions")
 
@@ -117,7 +117,7 @@ def _of_tenant(image: Image, resource: ResourceChanges) -> Iterator[Requirement]
 def _of_brokers(image: Image, resource: ResourceChanges) -> Iterator[Requirement]:
     """Yield the requirement for starting the balancer, or for draining or decommissioning a node."""
     old: Settings = image.broker_configs.get(resource.name, {})
-    new = _settings_after(old, resource)
+    new = settings_after(old, resource)
     for key in BALANCER_SWITCHES:
         if _is_on(new, key) and not _is_on(old, key):
             yield Requirement(f"{key} moves replicas or leaders")
@@ -132,7 +132,7 @@ def _of_dead_letters(
     """Yield the requirements for giving a group a dead-letter topic, or for having its records copied there."""
     image = authorizer.image()
     old: Settings = image.group_configs.get(group.name, {})
-    new = _settings_after(old, group)
+    new = settings_after(old, group)
     topic = new.get(DEAD_LETTER_TOPIC)
     tenants = tenant.tenants_of(image)
     if not topic:
@@ -147,9 +147,7 @@ def _of_dead_letters(
             yield creation
         if is_used or not _is_met(authorizer, client, creation):  # a new queue or subscription creates its own
             yield Requirement("the group's failed records are written there", Operation.WRITE, ResourceType.TOPIC, topic)
-    begins_copying = _is_on(new, COPIES_RECORDS) and not _is_on(old, COPIES_RECORDS)
-    # A new topic counts even without copies, because a concurrent request could switch them on.
-    if (is_new or begins_copying) and authorizer.allows(client, Operation.READ, ResourceType.TOPIC, topic):
+    if chooses_dead_letters(old, new) and authorizer.allows(client, Operation.READ, ResourceType.TOPIC, topic):
         reason = f"it could read the group's failed records in {topic[:249]!r}"
         yield Requirement(reason, Operation.READ, ResourceType.GROUP, group.name)
         pushed: Settings = image.subscription_configs.get(group.name, {})
@@ -158,10 +156,19 @@ def _of_dead_letters(
                 yield Requirement(reason, Operation.READ, ResourceType.TOPIC, source)
 
 
+def chooses_dead_letters(old: Settings, new: Settings) -> bool:
+    """Return whether a change of a group's settings chooses another dead-letter topic, or switches on copies.
+
+    A new topic counts even without copies, because a concurrent request could switch them on.
+    """
+    begins_copying = _is_on(new, COPIES_RECORDS) and not _is_on(old, COPIES_RECORDS)
+    return begins_copying or new.get(DEAD_LETTER_TOPIC) != old.get(DEAD_LETTER_TOPIC)
+
+
 def _of_mirror(image: Image, resource: ResourceChanges) -> Iterator[Requirement]:
     """Yield the requirements for what the changes add to a mirror, or for all that it copies if they choose its source."""
     old: Settings = image.mirror_configs.get(resource.name, {})
-    new = _settings_after(old, resource)
+    new = settings_after(old, resource)
     if mirror.SERVERS in old and mirror.SERVERS not in new:  # the controller accepts this only if the mirror is deleted
         return
     names_source = any(change.key in (mirror.SERVERS, mirror.IDENTITY) for change in resource.changes)

@@ -1,25 +1,12 @@
-"""Authorization of push subscriptions. A gateway reads with its own permissions, but only while the owner may read, too.
-
-The setting `owner` has the principal (percent-encoded), its address, and the word `account` if it is a user of the cluster.
-"""
+"""Authorization of push subscriptions. A gateway reads with its own permissions, but only while the owner may read, too."""
 
 from collections.abc import Mapping
-from urllib.parse import quote, unquote
 
-from quorumlog.metadata.access.entries import ScramMechanism
 from quorumlog.metadata.configs.subscription import DENIED, OWNER, PAUSED, RUNNING, STATE, TOPIC
-from quorumlog.metadata.image import Image
 from quorumlog.wire.acls import Operation, ResourceType
 
 from .authorizer import Authorizer
-from .client import Client
-from .principal import Principal
-
-
-def owner_of(client: Client, image: Image) -> str:
-    """Return the value of the setting `owner` for a subscription that this client owns."""
-    owner = f"{quote(str(client.principal), safe=':=,@')} {client.host}"
-    return f"{owner} account" if _has_account(client.principal, image) else owner
+from .owners import client_of, is_deleted
 
 
 def why_denied(authorizer: Authorizer, name: str, given: Mapping[str, str]) -> str | None:
@@ -29,10 +16,8 @@ def why_denied(authorizer: Authorizer, name: str, given: Mapping[str, str]) -> s
     """
     if OWNER not in given or not authorizer.is_enforced:
         return None
-    principal, host, *account = given[OWNER].split()
-    kind, _, user = unquote(principal).partition(":")
-    owner = Client(host, principal=Principal(user, kind))
-    if account and not _has_account(owner.principal, authorizer.image()):
+    owner = client_of(given[OWNER])
+    if is_deleted(given[OWNER], authorizer.image()):
         return f"its owner {owner.principal} does not exist"
     for resource_type, resource in ((ResourceType.TOPIC, given[TOPIC]), (ResourceType.GROUP, name)):
         if not authorizer.allows(owner, Operation.READ, resource_type, resource):
@@ -47,7 +32,3 @@ def state_of(authorizer: Authorizer, name: str, given: Mapping[str, str]) -> str
     """
     state = given.get(STATE, PAUSED)
     return DENIED if state == RUNNING and why_denied(authorizer, name, given) else state
-
-
-def _has_account(principal: Principal, image: Image) -> bool:
-    return any((principal.name, mechanism) in image.access.credentials for mechanism in ScramMechanism)

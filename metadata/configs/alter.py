@@ -22,6 +22,7 @@ from ..features.shares import JOB_QUEUES, PAUSES_AND_PURGES, SHARE_GROUPS
 from ..features.streams import STREAMS_GROUPS
 from ..growth import GROWTH
 from ..image import CLUSTER_DEFAULT, Image, Mirrored
+from ..levels import FEATURE, OWNED_DEAD_LETTERS
 from ..records import ConfigRecord, CopiedRecord, MirroredRecord, ResourceKind
 from ..remote_logs import on_topic_settings
 from ..replicas.balancing import ROUND_KEYS, on_changed_round
@@ -49,7 +50,7 @@ from .mirror import (
 )
 from .protection import check_settings_are_safe
 from .setting import SettingDefinition, SettingType, layers, setting_named, split_list
-from .share import PAUSE_SETTINGS, QUEUE_SETTINGS, SHARE_GROUP_SETTINGS
+from .share import DEAD_LETTER_OWNER, PAUSE_SETTINGS, QUEUE_SETTINGS, SHARE_GROUP_SETTINGS
 from .streams import STREAMS_GROUP_SETTINGS
 from .subscription import HIDDEN, SUBSCRIPTION_SETTINGS, check_subscription_config
 from .tenant import tenant_settings
@@ -151,6 +152,7 @@ def _on_changed(draft: Draft, before: Image, resource: ResourceChanges) -> None:
     set_keys = [change.key for change in resource.changes if change.operation is not ConfigOperation.DELETE]
     match resource.kind:
         case ResourceKind.GROUP:
+            _drop_unused_owner(draft, resource.name)
             check_dead_letter_owner(draft.image, resource.name)
             check_configured_groups(before, draft.image, resource.name)
             check_group_config(draft.image.group_configs.get(resource.name, {}), draft.config.broker_defaults)
@@ -181,6 +183,13 @@ def _on_changed(draft: Draft, before: Image, resource: ResourceChanges) -> None:
             on_tenant_settings(draft, before, resource.name)
         case _:
             assert_never(resource.kind)
+
+
+def _drop_unused_owner(draft: Draft, group_id: str) -> None:
+    """Delete the owner of a group's dead-letter settings if it is empty, or if the group has no dead-letter topic."""
+    settings: Mapping[str, str] = draft.image.group_configs.get(group_id, {})
+    if DEAD_LETTER_OWNER in settings and not (settings[DEAD_LETTER_OWNER] and dead_letter_topic(draft.image, group_id)):
+        draft.add(ConfigRecord(ResourceKind.GROUP, group_id, DEAD_LETTER_OWNER, None))
 
 
 def _drop_outdated_notes(draft: Draft, before: Image, mirror: str, set_keys: list[str]) -> None:
@@ -226,6 +235,9 @@ def _check_group_features(draft: Draft, before: Image, resource: ResourceChanges
     ):
         if is_group and not settings.keys().isdisjoint(image.group_configs.get(resource.name, ())):
             feature.check_level(image)
+    if is_group and image.level < OWNED_DEAD_LETTERS and DEAD_LETTER_OWNER in image.group_configs.get(resource.name, ()):
+        lack = f"needs level {OWNED_DEAD_LETTERS} of {FEATURE}, and the cluster has level {image.level}"
+        raise ClusterError(ErrorCode.invalid_config, f"{DEAD_LETTER_OWNER} {lack}: run `quorumlog features upgrade`")
     check_dead_letter_topics(before, image, [resource.name] if is_group else image.group_configs, draft.config.broker_defaults)
 
 

@@ -5,6 +5,7 @@ from dataclasses import dataclass, replace
 from .setting import INT_MAX, LONG_MAX, SettingDefinition, SettingType, choice_setting, flag_setting, table_of
 
 DEAD_LETTER_TOPIC = "errors.deadletterqueue.topic.name"
+DEAD_LETTER_OWNER = "quorumlog.deadletterqueue.owner"  # security/dead_letters.py
 DEAD_LETTER_PREFIX = "errors.deadletterqueue.topic.name.prefix"
 DEAD_LETTER_CREATION = "errors.deadletterqueue.auto.create.topics.enable"
 TAKES_DEAD_LETTERS = "errors.deadletterqueue.group.enable"
@@ -219,6 +220,13 @@ SHARE_GROUP_SETTINGS = table_of(
             "the original.",
         ),
         flag_setting("errors.deadletterqueue.expired.enable", False, "Whether expired records go to the dead-letter topic, too."),
+        _text(  # after the topic, here and by name: a restore sets one after the other, and an owner needs a topic
+            DEAD_LETTER_OWNER,
+            "",
+            "The user that has chosen the dead-letter topic or switched on copies. The nodes set it.",
+            pattern=r"([!-~]+ [!-~]+( account)?)?",
+            form="PRINCIPAL ADDRESS",
+        ),
         *QUEUE_SETTINGS.values(),
         *PAUSE_SETTINGS.values(),
     ]

@@ -7,6 +7,7 @@ from typing import Any, ClassVar
 from quorumlog.host.ports import Peers
 from quorumlog.metadata.features.declaration import Declaration
 from quorumlog.partitions.partition import Partition
+from quorumlog.security.authorizer import Authorizer
 from quorumlog.security.client import Client
 
 from ..clocks.clocks import Clocks
@@ -36,6 +37,7 @@ class NodeParts:
     forwarder: Forwarder
     controller: ControllerClient
     topic_auto_creator: TopicAutoCreator
+    authorizer: Authorizer
     groups: GroupCoordinator
     cold_reads: ColdReads  # the threads that read from the disk for consumers
     run_in_thread: Callable[[Callable[[], Any]], Awaitable[Any]]  # for work on the records of a request

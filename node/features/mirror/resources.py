@@ -6,9 +6,10 @@ from quorumlog.metadata.configs import subscription
 from quorumlog.metadata.configs.group import GROUP_SETTINGS
 from quorumlog.metadata.configs.mirror import running_subscription_key
 from quorumlog.metadata.configs.setting import SettingSource
-from quorumlog.metadata.configs.share import DEAD_LETTER_TOPIC
+from quorumlog.metadata.configs.share import DEAD_LETTER_OWNER, DEAD_LETTER_TOPIC
 from quorumlog.metadata.features.shares import SUBSCRIPTIONS
 from quorumlog.metadata.features.tenants import TENANTS
+from quorumlog.metadata.levels import OWNED_DEAD_LETTERS
 from quorumlog.metadata.records import ResourceKind
 from quorumlog.metadata.requests import (
     AlterConfigs,
@@ -65,6 +66,12 @@ async def copy_group_settings(sync_round: Round) -> None:
                 sync_round.differences.append(
                     f"group {name}: {key}={settings.pop(key)} is not copied: this cluster lacks {lacking}"
                 )
+        if DEAD_LETTER_TOPIC not in settings:
+            settings.pop(DEAD_LETTER_OWNER, None)  # the controller would drop it in each round
+        elif sync_round.image.level < OWNED_DEAD_LETTERS and settings.pop(DEAD_LETTER_OWNER, None):
+            sync_round.differences.append(
+                f"group {name}: {DEAD_LETTER_OWNER} is not copied: this cluster lacks level {OWNED_DEAD_LETTERS}"
+            )
     await _follow(sync_round, ResourceKind.GROUP, theirs, {name: sync_round.image.group_configs.get(name, {}) for name in theirs})
 
 

@@ -21,6 +21,7 @@ from quorumlog.metadata.configs.share import TAKES_DEAD_LETTERS
 from quorumlog.metadata.features.conflicts import needed_settings
 from quorumlog.metadata.features.shares import DEAD_LETTERS
 from quorumlog.metadata.requests import ConfigEntry, NewTopic
+from quorumlog.security.dead_letters import why_copies_are_denied
 from quorumlog.wire.batches import BatchError
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import Offset, TopicPartition
@@ -46,6 +47,7 @@ class DeadLetters:
     """
 
     def __init__(self, parts: NodeParts) -> None:
+        self._authorizer = parts.authorizer
         self._forwarder = parts.forwarder
         self._topic_auto_creator = parts.topic_auto_creator
         self._broker_defaults = parts.config.broker_defaults
@@ -104,6 +106,8 @@ class DeadLetters:
             config.errors_deadletterqueue_copy_record_enable,
             deliveries.position_id,
         )
+        if origin.copies_records and (reason := why_copies_are_denied(self._authorizer, share.group_id, partition.tp.topic)):
+            raise ClusterError(ErrorCode.topic_authorization_failed, reason)
         records = await _records(share, list(chosen)) if origin.copies_records else dict.fromkeys(chosen)
         wall_ms = self._clock.wall_ms()
         epoch_at = partition.reader.epoch_at

@@ -9,6 +9,7 @@ from quorumlog.metadata.records import ResourceKind
 from quorumlog.metadata.requests import AlterConfigs, AlterConfigsReply, ResourceChanges
 from quorumlog.metadata.topics import check_name
 from quorumlog.security.client import Client
+from quorumlog.security.dead_letters import with_dead_letter_owner
 from quorumlog.security.delegated import check_delegated
 from quorumlog.wire import requests, responses
 from quorumlog.wire.errors import ClusterError, ErrorCode
@@ -74,6 +75,8 @@ async def alter(
                 _check_may_throttle(services, client, changes)
             if kind is ResourceKind.SUBSCRIPTION:
                 changes = authorized_subscription(services, client, changes)
+            if kind is ResourceKind.GROUP:
+                changes = with_dead_letter_owner(services.authorizer, client, changes)
             if kind is ResourceKind.TENANT:
                 check_may_manage_tenants(services, client)
             if kind is ResourceKind.MIRROR:

@@ -14,7 +14,8 @@ from quorumlog.metadata.configs.subscription import (
 from quorumlog.metadata.features.shares import SUBSCRIPTION_ADDITIONS
 from quorumlog.metadata.requests import ConfigChange, ConfigOperation, ResourceChanges
 from quorumlog.security.client import Client
-from quorumlog.security.subscriptions import owner_of, state_of, why_denied
+from quorumlog.security.owners import owner_of
+from quorumlog.security.subscriptions import state_of, why_denied
 from quorumlog.wire import requests
 from quorumlog.wire.acls import Operation, ResourceType
 from quorumlog.wire.errors import ClusterError, ErrorCode
