@@ -5,6 +5,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from uuid import uuid4
 
+from quorumlog.host.waiting import attempts
 from quorumlog.wire.flushes import FlushState
 
 from .errors import AdminError
@@ -45,7 +46,7 @@ def _round(step: Step, observer: Observer, deadline: float) -> list[FlushState]:
     """Start one flush, poll until no upload is missing, and return the final state of each node."""
     flush_id = uuid4().hex
     notice_at = time.monotonic() + NOTICE_S
-    while True:
+    for _ in attempts(deadline - time.monotonic(), pause_s=CHECK_S):
         responses = step(flush_id)
         states = {node: state for node, state in responses.items() if state is not None}
         if responses and not states:
@@ -53,12 +54,10 @@ def _round(step: Step, observer: Observer, deadline: float) -> list[FlushState]:
         lacks = _missing_uploads(states)
         if not lacks:
             return list(states.values())
-        if time.monotonic() >= deadline:
-            raise Stalled(f"the bucket is not complete: {join_limited(lacks, separator='; ')}")
         if time.monotonic() >= notice_at:
             notice_at = time.monotonic() + NOTICE_S
             observer.notify(f"{len(lacks)} left; {lacks[0]}")
-        time.sleep(CHECK_S)
+    raise Stalled(f"the bucket is not complete: {join_limited(lacks, separator='; ')}")
 
 
 def _missing_uploads(states: Mapping[int, FlushState]) -> list[str]:

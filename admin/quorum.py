@@ -5,6 +5,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import Literal
 
+from quorumlog.host.waiting import attempts
 from quorumlog.wire.codec import Struct
 from quorumlog.wire.codes import ApiKey, ErrorCode
 
@@ -68,7 +69,7 @@ class Quorum:
         body: dict[str, object] = {"cluster_id": None, "timeout_ms": ATTEMPT_MS, "voter_id": node, "listeners": []}
         deadline = time.monotonic() + timeout_s
         last_message = ""
-        while True:
+        for _ in attempts(timeout_s, pause_s=PAUSE_S):
             self._wait_for_learner(node, min(deadline, time.monotonic() + start_s), observer)
             error = error_in(
                 self._transport.persist(lambda: self._transport.send(ApiKey.ADD_RAFT_VOTER, body, versions=range(1)))
@@ -77,11 +78,9 @@ class Quorum:
                 return
             if error.code is not ErrorCode.request_timed_out:
                 raise error
-            if time.monotonic() > deadline:
-                raise Stalled(f"no result within {timeout_s:g} s: {error.message}")
             if error.message != last_message:
                 observer.notify(last_message := error.message)
-            time.sleep(PAUSE_S)
+        raise Stalled(f"no result within {timeout_s:g} s: {last_message}")
 
     def remove(self, node: int) -> None:
         """Take a node out of the voters. It can be down."""
@@ -119,13 +118,15 @@ class Quorum:
         The node may have just started. A request to add it would block other changes of the voters meanwhile.
         """
         last_reason = ""
-        while (reason := why_no_learner(self.members(), node)) is not None:
-            if time.monotonic() > deadline:
-                raise AdminError(f"{reason}. The voters have not changed")
-            if reason != last_reason:
-                observer.notify(f"waiting up to {deadline - time.monotonic():.0f} s: {reason}")
+        for _ in attempts(deadline - time.monotonic(), pause_s=PAUSE_S):
+            reason = why_no_learner(self.members(), node)
+            if reason is None:
+                return
+            left_s = deadline - time.monotonic()
+            if reason != last_reason and left_s > 0:
+                observer.notify(f"waiting up to {left_s:.0f} s: {reason}")
             last_reason = reason
-            time.sleep(PAUSE_S)
+        raise AdminError(f"{last_reason}. The voters have not changed")
 
 
 def members_of(response: Struct, in_service: Iterable[int]) -> list[Member]:

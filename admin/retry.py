@@ -1,6 +1,6 @@
 """The one policy of retries: transient errors are retried until the deadline of the outermost call.
 
-Programs that never give up, and wait in a loop of their own, take their pauses from `pause_after`.
+`attempts` and `pause_after` are offered here for `clients/` and `connect/`, which do not import `host/`.
 """
 
 import time
@@ -9,7 +9,11 @@ from contextlib import contextmanager
 from contextvars import ContextVar
 from typing import TypeVar
 
+from quorumlog.host.waiting import attempts, pause_after
+
 from .errors import AdminError
+
+__all__ = ["attempts", "is_retriable", "pause_after", "persist", "poll"]
 
 Result = TypeVar("Result")
 _deadline: ContextVar[float | None] = ContextVar("deadline", default=None)
@@ -44,26 +48,11 @@ def persist(attempt: Callable[[], Result], timeout_s: float, may_pass: Callable[
 
 def poll(observe: Callable[[], Result], is_done: Callable[[Result], bool], *, timeout_s: float, pause_s: float) -> Result:
     """Call `observe` until `is_done` accepts its result or the timeout expires, and return the last result."""
-    if timeout_s < pause_s:
-        return observe()
-    import tenacity
-
-    retrying = tenacity.Retrying(
-        retry=tenacity.retry_if_not_result(is_done),
-        stop=lambda state: max(state.seconds_since_start or 0, state.idle_for) + pause_s > timeout_s,
-        wait=tenacity.wait_fixed(pause_s),
-        retry_error_callback=lambda state: state.outcome and state.outcome.result(),
-    )
-    return retrying(observe)
-
-
-def pause_after(failures: int, *, first_s: float, max_s: float) -> float:
-    """Return the seconds to pause after `failures` failures in a row: `first_s` after one, doubling up to `max_s`."""
-    import tenacity
-
-    state = tenacity.RetryCallState(tenacity.Retrying(), None, (), {})
-    state.attempt_number = failures
-    return tenacity.wait_exponential(multiplier=first_s, max=max_s)(state)
+    for _ in attempts(timeout_s - pause_s, pause_s=pause_s):  # no attempt begins after the timeout
+        result = observe()
+        if is_done(result):
+            break
+    return result
 
 
 @contextmanager

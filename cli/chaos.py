@@ -46,6 +46,7 @@ from quorumlog.cli.paths import UserPath
 from quorumlog.cli.progress import TERMINAL, notify
 from quorumlog.cli.seconds import Seconds
 from quorumlog.cli.stopping import StopSignals
+from quorumlog.host.waiting import attempts
 from quorumlog.local.development import development_directory
 from quorumlog.local.layout import LocalClusterError
 
@@ -223,21 +224,21 @@ def _find_target(context: click.Context, options: Options) -> tuple[Target | Non
 
 def _connect(load: RemoteLoad, servers: Servers | None, target: Target | None) -> Survey:
     """Return the state of the cluster. The nodes of a target get some time, because they may still be starting."""
-    deadline = time.monotonic() + START_S
-    for attempt in itertools.count():
-        reason = "not all are in service"
+    for attempt in attempts(START_S, pause_s=1):
+        failure = None
         try:
             cluster = load.connect(servers)
             is_starting = target and target.cluster_id == cluster.cluster_id and target.actions.keys() - cluster.addresses.keys()
-            if not is_starting or time.monotonic() > deadline:
+            if not is_starting:
                 break
         except ChaosError as error:
-            reason = str(error)
-            if target is None or load.is_lost or time.monotonic() > deadline:
+            if target is None or load.is_lost:
                 raise
-        if attempt == 0:
-            notify(f"waiting up to {START_S:g} s for the nodes: {reason}")
-        time.sleep(1)
+            failure = error
+        if attempt == 1:
+            notify(f"waiting up to {START_S:g} s for the nodes: {failure or 'not all are in service'}")
+    if failure is not None:
+        raise failure
     return cluster
 
 

@@ -32,6 +32,7 @@ from quorumlog.cli.progress import progress
 from quorumlog.cli.stopping import StopRequested, StopSignals
 from quorumlog.host.support import why_node_unsupported
 from quorumlog.host.terminal import wait_readable
+from quorumlog.host.waiting import attempts
 from quorumlog.local.layout import LocalClusterError, ReservedPorts
 from quorumlog.local.scratch import ScratchDirectory
 
@@ -226,18 +227,17 @@ class Story:
 
         Raises DemoError after STEP_TIMEOUT_S, or if the stream ends although `must_run` is set.
         """
-        deadline = time.monotonic() + STEP_TIMEOUT_S
-        while not is_done():
+        for _ in attempts(STEP_TIMEOUT_S, pause_s=CHECK_S):
+            if is_done():
+                return
             self._signals.check()
             stream.check()
             if must_run and not stream.is_running:
                 raise DemoError(f"the orders ended while waiting for {what}")
-            if time.monotonic() > deadline:
-                raise DemoError(f"{what} did not happen within {STEP_TIMEOUT_S:g} s")
             shown = self._shown
             self._shown = stream.acknowledged
             self._advance(self._shown - shown)
-            time.sleep(CHECK_S)
+        raise DemoError(f"{what} did not happen within {STEP_TIMEOUT_S:g} s")
 
     def _wait_for_enter(self, text: str) -> None:
         """Print `text` and wait for Enter, but only if the demo runs with --console on a terminal."""

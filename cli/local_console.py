@@ -6,10 +6,10 @@ DIR/console.log
 
 import signal
 import sys
-import time
 from collections.abc import Callable
 
 from quorumlog.cli.listening import CHECK_S, HOST
+from quorumlog.host.waiting import attempts
 from quorumlog.local.busy_ports import refuse_taken_port
 from quorumlog.local.cluster import KILL_TIMEOUT_S, START_TIMEOUT_S, LocalProcesses, environment
 from quorumlog.local.layout import LocalClusterError, write_atomic
@@ -46,18 +46,18 @@ class LocalConsole:
         write_atomic(self._properties, "".join(f"{line}\n" for line in properties))
         self._log.unlink(missing_ok=True)
         child = spawn([*COMMAND, *self._words, f"--port={port}"], self._log, environment(), die_with_parent=die_with_parent)
-        deadline = time.monotonic() + START_TIMEOUT_S
         try:
-            while f"is at {url}" not in self._log.read_text():
-                if child.poll() is not None or time.monotonic() > deadline:
-                    raise LocalClusterError(f"the console did not start: {self._log.read_text().strip().removeprefix('Error: ')}")
+            for _ in attempts(START_TIMEOUT_S, pause_s=CHECK_S):
+                if f"is at {url}" in self._log.read_text():
+                    return url
+                if child.poll() is not None:
+                    break
                 on_wait()
-                time.sleep(CHECK_S)
+            raise LocalClusterError(f"the console did not start: {self._log.read_text().strip().removeprefix('Error: ')}")
         except BaseException:
             child.kill()
             child.wait(KILL_TIMEOUT_S)
             raise
-        return url
 
     def pid(self) -> int | None:
         """Return the pid of the console, also if the directory was moved since its start, or None if it does not run."""

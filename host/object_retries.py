@@ -8,6 +8,7 @@ from typing import TypeVar
 from quorumlog.host.objects import NoSuchObject, ObjectInfo, ObjectStore, ObjectStoreError, StoreUnavailable, StoreUnreachable
 from quorumlog.host.ports import Buffer
 from quorumlog.host.sleep import sleep
+from quorumlog.host.waiting import pause_after
 
 T = TypeVar("T")
 RETRY_S = 900.0  # for each call
@@ -30,7 +31,7 @@ class ObjectStoreRetries:
     async def run(self, attempt: Callable[[], Awaitable[T]]) -> T:
         """Return the result of `attempt`, repeating it after StoreUnavailable for up to RETRY_S."""
         deadline = monotonic() + RETRY_S
-        backoff_s = BACKOFF_MIN_S
+        failures = 0
         while True:
             try:
                 result = await attempt()
@@ -49,8 +50,9 @@ class ObjectStoreRetries:
             else:
                 self._has_responded = True
                 return result
+            failures += 1
+            backoff_s = pause_after(failures, first_s=BACKOFF_MIN_S, max_s=BACKOFF_MAX_S)
             await sleep(random.uniform(backoff_s / 2, backoff_s))
-            backoff_s = min(2 * backoff_s, BACKOFF_MAX_S)
 
 
 class RetryingObjects:

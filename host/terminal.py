@@ -8,11 +8,11 @@ import select
 import signal
 import sys
 import threading
-import time
 from collections.abc import Callable
 from typing import IO, Any
 
 from quorumlog.host.support import optional_module
+from quorumlog.host.waiting import attempts
 
 POLL_S = 0.01
 _msvcrt = optional_module("msvcrt")
@@ -41,12 +41,8 @@ def wait_readable(file: IO[Any], timeout_s: float) -> bool:
     """
     if not _msvcrt:
         return bool(select.select([file], [], [], timeout_s)[0])
-    deadline = time.monotonic() + timeout_s  # the select of Windows accepts only sockets
-    while not _has_input_on_windows(file.fileno()):
-        if time.monotonic() >= deadline:
-            return False
-        time.sleep(POLL_S)
-    return True
+    # The select of Windows accepts only sockets.
+    return any(_has_input_on_windows(file.fileno()) for _ in attempts(timeout_s, pause_s=POLL_S))
 
 
 def _has_input_on_windows(fd: int) -> bool:

@@ -1,7 +1,9 @@
-"""The one loop for blocking code that waits for something until a timeout. Coroutines use `asyncio.timeout`."""
+"""The loop in which blocking code waits until a timeout, and the exponential backoff for code with a loop of its own."""
 
 import time
 from collections.abc import Callable, Iterator
+
+DOUBLINGS_MAX = 64  # beyond any longest pause; 1,024 would overflow a float
 
 
 def attempts(timeout_s: float, *, pause_s: float | Callable[[float], float]) -> Iterator[int]:
@@ -37,3 +39,11 @@ def attempts(timeout_s: float, *, pause_s: float | Callable[[float], float]) -> 
         if attempt.retry_state.attempt_number > 1:
             yield attempt.retry_state.attempt_number
         attempt.retry_state.set_result(None)
+
+
+def pause_after(failures: int, *, first_s: float, max_s: float) -> float:
+    """Return the seconds to pause after `failures` failures in a row: `first_s` after one, doubling up to `max_s`.
+
+    It has no jitter, because a simulated run must be the same each time.
+    """
+    return min(max_s, first_s * 2.0 ** min(failures - 1, DOUBLINGS_MAX))

@@ -35,12 +35,3 @@ def retry_on_errors(
     `sleep(pause_s)` may return early if an earlier attempt makes sense.
     """
     return AsyncRetrying(retry=retry_if_exception_type(errors), wait=wait_fixed(pause_s), sleep=sleep, reraise=True)
-
-
-def pause_after(failures: int, *, first_pause_s: float, longest_pause_s: float) -> float:
-    """Return the exponential backoff in seconds after `failures` failed attempts (from 1), for a caller with its own loop or
-    timer.
-    """
-    state = RetryCallState(AsyncRetrying(), None, (), {})
-    state.attempt_number = failures
-    return wait_exponential(multiplier=first_pause_s, max=longest_pause_s)(state)

@@ -3,7 +3,6 @@
 import socket
 import ssl
 import threading
-import time
 from collections.abc import Callable
 from typing import Self
 
@@ -15,6 +14,7 @@ from quorumlog.admin.connection import join_address
 from quorumlog.host import loop
 from quorumlog.host.limits import allow_enough_open_files
 from quorumlog.host.renewal import ReloadedValue
+from quorumlog.host.waiting import attempts
 
 from .connections import TimedProtocol
 from .settings import ServerSettings
@@ -66,13 +66,13 @@ class WebServer:
     def __enter__(self) -> Self:
         allow_enough_open_files()
         self._thread.start()
-        deadline = time.monotonic() + START_S
-        while not self._server.started:
-            if not self._thread.is_alive() or time.monotonic() > deadline:
-                self.__exit__()
-                raise AdminError(f"the {self._name} did not start at {self.url}")
-            time.sleep(0.01)
-        return self
+        for _ in attempts(START_S, pause_s=0.01):
+            if self._server.started:
+                return self
+            if not self._thread.is_alive():
+                break
+        self.__exit__()
+        raise AdminError(f"the {self._name} did not start at {self.url}")
 
     def check(self) -> None:
         """Raise AdminError if the server's thread has ended. The owner calls this periodically."""

@@ -13,6 +13,7 @@ from quorumlog.admin.groups import Commit
 from quorumlog.admin.mirrors.status import visible_mirrors
 from quorumlog.admin.topics import LATEST
 from quorumlog.admin.wording import join_limited
+from quorumlog.host.waiting import attempts
 from quorumlog.metadata.internal_topics import OFFSETS_TOPIC, TRANSACTIONS_TOPIC
 from quorumlog.wire.batches import HEADER_SIZE, BatchError, BatchHeader, read_header
 from quorumlog.wire.cursor import DecodeError
@@ -71,13 +72,14 @@ def _local_cut(admin: Admin, topics: Collection[str], read_commits: Callable[[],
         return replace(plain, doubt=f"the cluster hides {OFFSETS_TOPIC if hides_offsets else TRANSACTIONS_TOPIC}")
     if TRANSACTIONS_TOPIC not in visible:
         return plain
-    while True:
+    for _ in attempts(deadline_s - time.monotonic(), pause_s=PAUSE_S):
         try:
             return _Attempt(admin, topics, deadline_s).run(read_commits)
         except (Ambiguous, AdminError, BatchError, DecodeError) as error:
-            if not isinstance(error, Ambiguous) or time.monotonic() > deadline_s:
-                return replace(_plain_cut(admin, topics, read_commits), has_transactions=True, doubt=str(error))
-        time.sleep(PAUSE_S)
+            doubt = str(error)
+            if not isinstance(error, Ambiguous):
+                break
+    return replace(_plain_cut(admin, topics, read_commits), has_transactions=True, doubt=doubt)
 
 
 def _lists_transactions(admin: Admin) -> bool:
@@ -145,9 +147,9 @@ class _Attempt:
         while pending:
             partitions = {partition for partition, _ in pending}
             reason = f"the state of a transaction in {min(partitions)} stays unknown"
-            if len(samples) >= SAMPLES_MAX:
+            if len(samples) >= SAMPLES_MAX or time.monotonic() > self._deadline_s:
                 raise Ambiguous(reason)
-            self._pause(reason)
+            time.sleep(PAUSE_S)
             before: Offsets = self._ends(self._shards)
             for _ in range(SAMPLES_AT_ONCE):
                 samples.append(Sample(before, self._ends(partitions), self._ends(self._shards)))
@@ -213,7 +215,7 @@ class _Attempt:
                 if index < count and trace.markers[index] in trace.commits:
                     needed[partition] = max(needed[partition], end)
         waits_until_s = time.monotonic() + OPEN_S
-        while True:
+        for _ in attempts(self._deadline_s - time.monotonic(), pause_s=PAUSE_S):
             stable = self._ends(needed, committed=True)
             hidden = [partition for partition, end in needed.items() if stable[partition] < end]
             if not hidden:
@@ -221,13 +223,7 @@ class _Attempt:
             reason = f"an open transaction hides committed records of {min(hidden)}; see `quorumlog transactions list`"
             if time.monotonic() > waits_until_s:
                 raise AdminError(reason)
-            self._pause(reason)
-
-    def _pause(self, reason: str) -> None:
-        """Wait briefly, or give up for this reason if the time is over."""
-        if time.monotonic() > self._deadline_s:
-            raise Ambiguous(reason)
-        time.sleep(PAUSE_S)
+        raise Ambiguous(reason)
 
     def _ends(self, partitions: Collection[TopicPartition], *, committed: bool = False) -> dict[TopicPartition, int]:
         ends = self._admin.topics.offsets(partitions, LATEST, committed=committed)

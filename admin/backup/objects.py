@@ -6,7 +6,6 @@ Names and bytes are the same as in a directory, so a backup can be copied betwee
 import asyncio
 import io
 import threading
-import time
 import uuid
 from collections.abc import Awaitable, Callable, Coroutine, Iterator
 from contextlib import closing, contextmanager, suppress
@@ -18,6 +17,7 @@ from quorumlog.admin.errors import AdminError
 from quorumlog.host.object_retries import ObjectStoreRetries
 from quorumlog.host.object_stores import open_object_store
 from quorumlog.host.objects import NoSuchObject, ObjectExists, ObjectStore, ObjectStoreError
+from quorumlog.host.waiting import attempts
 
 __all__ = ["opened"]
 
@@ -161,13 +161,13 @@ def leased(root: ObjectPath) -> Iterator[None]:
     store = root.shared.store
     owner = uuid.uuid4().hex.encode()
     done = threading.Event()
-    holder = root.shared.call(_holder)
-    deadline = time.monotonic() + ABANDONED_S
-    while holder and time.monotonic() < deadline:
-        time.sleep(RENEW_S / 3)
+    holder = b""
+    for _ in attempts(ABANDONED_S, pause_s=RENEW_S / 3):
         before = holder
         holder = root.shared.call(_holder)
-        if holder not in (before, b""):
+        if not holder:
+            break
+        if before and holder != before:
             raise AdminError(f"another command uses {root}")
     try:
         root.shared.call(lambda store: store.put(LOCK, owner, create_only=not holder))

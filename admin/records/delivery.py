@@ -10,6 +10,7 @@ from typing import NamedTuple
 from confluent_kafka import KafkaError, KafkaException, Message, Producer
 
 from quorumlog.admin.wording import counted
+from quorumlog.host.waiting import attempts
 from quorumlog.wire.delays import DELIVER_AFTER, DELIVER_AT, DELIVER_CANCEL
 
 from .lines import Record
@@ -110,9 +111,9 @@ class Delivery:
 
     def wait(self, timeout_s: float) -> None:
         """Wait until every record is acknowledged or has failed, for at most `timeout_s`."""
-        deadline = time.monotonic() + timeout_s
-        while self.waiting and time.monotonic() < deadline:
-            time.sleep(POLL_S / 10)
+        for _ in attempts(timeout_s, pause_s=POLL_S / 10):
+            if not self.waiting:
+                return
 
     def finish(self, timeout_s: float) -> None:
         """Wait up to `timeout_s` for the last responses, and stop the polling thread.

@@ -15,6 +15,7 @@ from quorumlog.admin.connection import Connection
 from quorumlog.admin.errors import AdminError, InvalidInput
 from quorumlog.admin.metadata import read_metadata
 from quorumlog.admin.transport import CONNECT_TIMEOUT_S
+from quorumlog.host.waiting import attempts
 from quorumlog.wire.ids import TopicIdPartition
 from quorumlog.wire.workers import WATCHED_GROUPS_MAX, WORKER_PREFIX
 
@@ -153,18 +154,16 @@ class ShareClient:
         if self not in _open_clients:
             return 0
         _open_clients.discard(self)
-        deadline = time.monotonic() + timeout_s
-        while True:
+        for _ in attempts(timeout_s, pause_s=CLOSE_CHECK_S):
             with self._lock:
                 self._schedule.capacity = 0
                 self._schedule.node_limits = None  # no acknowledgment waits for a fetch
                 self._schedule.give_back_all()
                 unconfirmed = self._schedule.unconfirmed_count
                 is_done = not unconfirmed and not self._schedule.is_fetching
-            if is_done or self._closed.is_set() or time.monotonic() >= deadline:
+            if is_done or self._closed.is_set():
                 break
             self._wake_feeds()
-            time.sleep(CLOSE_CHECK_S)
         self._stop_threads()
         self._heartbeats.join(LEAVE_S)
         return unconfirmed

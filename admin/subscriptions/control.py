@@ -19,6 +19,7 @@ from quorumlog.admin.records.positions import EARLIEST, LATEST, Goal
 from quorumlog.admin.resets import offsets_of, plan_reset
 from quorumlog.admin.shares import SHARE
 from quorumlog.admin.wording import counted
+from quorumlog.host.waiting import attempts
 from quorumlog.metadata.configs.subscription import OLD_SECRETS_MAX, lost_position
 from quorumlog.metadata.features.shares import SUBSCRIPTION_ADDITIONS
 from quorumlog.wire.codes import ErrorCode
@@ -217,17 +218,16 @@ def _when_gateways_have_left(admin: Admin, name: str, change: Callable[[], None]
 
     A user who may no longer describe the topic cannot see the members, so the change is just tried.
     """
-    deadline = time.monotonic() + LEAVING_S
-    while True:
+    for _ in attempts(LEAVING_S, pause_s=POLL_S):
         group = if_permitted(lambda: admin.groups.find(name))
         try:
-            if group is None or not group.members or time.monotonic() > deadline:
+            if group is None or not group.members:
                 change()
                 return
         except AdminError as error:  # a gateway that had not seen the pause may have joined
-            if error.code is not ErrorCode.non_empty_group or time.monotonic() > deadline:
+            if error.code is not ErrorCode.non_empty_group:
                 raise
-        time.sleep(POLL_S)
+    change()  # if members remain, the cluster's refusal says so
 
 
 def _check_name_is_free(admin: Admin, name: str) -> None:

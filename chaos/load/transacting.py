@@ -8,7 +8,6 @@ well is `unknown`: the answer to it may have been lost, and a later one ("fenced
 
 import contextlib
 import functools
-import time
 from collections.abc import Callable
 from typing import Any, Protocol
 
@@ -16,6 +15,7 @@ import confluent_kafka
 from confluent_kafka import KafkaException, TopicPartition
 
 from quorumlog.checker.history import Outcome
+from quorumlog.host.waiting import attempts
 
 from .producing import REFUSED, Answer, OnAnswer
 from .settings import Bootstrap, connection_settings
@@ -133,16 +133,16 @@ class ConfluentTransactions:
 
     def _again(self, call: Callable[[float], object], within_s: float) -> None:
         """Repeat a call after retriable errors, for at most `within_s`."""
-        deadline = time.monotonic() + within_s
-        while True:
+        for _ in attempts(within_s, pause_s=0.05):
             try:
                 call(CALL_S)
             except KafkaException as error:
-                if not error.args[0].retriable() or time.monotonic() > deadline:
+                if not error.args[0].retriable():
                     raise
-                time.sleep(0.05)
+                last_error = error
             else:
                 return
+        raise last_error
 
 
 def settings_of(bootstrap: Bootstrap, transactional_id: str, timeout_s: float) -> dict[str, Any]:

@@ -13,6 +13,7 @@ from collections.abc import Callable, Mapping, Sequence
 from confluent_kafka import Consumer, KafkaException, TopicPartition
 
 from quorumlog.checker.history import Operation, Outcome, Send
+from quorumlog.host.waiting import attempts
 
 from .consuming import ConfluentConsumer
 from .consuming import Consumer as AssignedConsumer
@@ -181,8 +182,9 @@ class TransactionalWork:
 
     @staticmethod
     def _until(deadline: float, missing: Callable[[], str | None]) -> str | None:
-        while (lack := missing()) is not None and time.monotonic() < deadline:
-            time.sleep(LOOK_EVERY_S)
+        for _ in attempts(deadline - time.monotonic(), pause_s=LOOK_EVERY_S):
+            if (lack := missing()) is None:
+                break
         return lack
 
     def _send_last(self, topic: str, deadline: float) -> list[str]:

@@ -2,7 +2,6 @@
 
 import logging
 import os
-import time
 from collections import deque
 from collections.abc import Callable
 from itertools import count
@@ -11,6 +10,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from kombu.message import Message
 from kombu.transport.base import StdChannel
 
+from quorumlog.admin.retry import attempts
 from quorumlog.admin.sharing.client import ShareClient
 from quorumlog.admin.sharing.locked import ACCEPT, GIVE_BACK, Acknowledgment, LockedRecord, reject, release
 
@@ -177,11 +177,10 @@ class Channel(Declarations, StdChannel):  # type: ignore[misc]  # kombu is untyp
             return self._take_mail(mailbox, no_ack=no_ack) if mailbox.messages else None
         name = self.broker.topic_of(queue)
         client = self._subscribe(queue, len(self._unacknowledged_tasks) + len(self._fetched) + 1)
-        deadline = time.monotonic() + GET_S
-        locked = None
-        while locked is None and time.monotonic() < deadline:
-            time.sleep(GET_CHECK_S)
+        for _ in attempts(GET_S, pause_s=GET_CHECK_S):
             locked = next((fetched for fetched in list(self._fetched) if fetched.group == name), None)
+            if locked is not None:
+                break
         if self._consumer_of(name) is None:
             client.pause(name)
         client.set_capacity(self._prefetch_count)

@@ -13,6 +13,7 @@ import time
 from collections.abc import Callable
 
 from quorumlog.admin import AdminError
+from quorumlog.admin.retry import attempts
 
 from .envelope import Envelope
 
@@ -49,9 +50,9 @@ class EventSender:
             self._events.task_done()
 
     def _flush(self) -> None:
-        deadline = time.monotonic() + FLUSH_S
-        while self._process == os.getpid() and self._events.unfinished_tasks and time.monotonic() < deadline:
-            time.sleep(FLUSH_CHECK_S)
+        for _ in attempts(FLUSH_S, pause_s=FLUSH_CHECK_S):
+            if self._process != os.getpid() or not self._events.unfinished_tasks:
+                return
 
     def _warn(self, cause: str) -> None:
         if time.monotonic() >= self._warn_at:

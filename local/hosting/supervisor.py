@@ -10,7 +10,7 @@ import time
 from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass
 
-from quorumlog.admin.retry import pause_after
+from quorumlog.host.waiting import pause_after
 from quorumlog.local.cluster import NODE_COMMAND, STOP_TIMEOUT_S, describe_exit, environment
 from quorumlog.local.hosting.plan import HostedNode
 from quorumlog.local.processes import Process, send_signal, spawn, wait_gone

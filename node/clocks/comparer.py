@@ -5,11 +5,11 @@ import logging
 from collections.abc import Callable
 
 from quorumlog.host.ports import Clock
+from quorumlog.host.waiting import pause_after
 from quorumlog.metadata.image import Image
 from quorumlog.wire.ids import NodeId
 
 from ..controller.cluster_view import ClusterView
-from ..retry import pause_after
 from ..tasks import wait_at_most
 from .agreement import Agreement
 from .clocks import Clocks
@@ -66,7 +66,7 @@ class ClockComparer:
                 await self._wait_while_it_agrees()
             else:
                 failures += 1
-                pause_s = pause_after(failures, first_pause_s=RETRY_FIRST_S, longest_pause_s=RETRY_LONGEST_S)
+                pause_s = pause_after(failures, first_s=RETRY_FIRST_S, max_s=RETRY_LONGEST_S)
                 await wait_at_most(self._is_due, pause_s)
 
     async def _wait_while_it_agrees(self) -> None:

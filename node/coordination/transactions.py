@@ -19,6 +19,7 @@ from quorumlog.coordinators.transactions.state import ProducerIdAndEpoch, Transa
 from quorumlog.coordinators.transactions.transactions import EndDecided, TransactionConfig, TransactionRequest
 from quorumlog.host.ports import PeerGone
 from quorumlog.host.sleep import sleep
+from quorumlog.host.waiting import pause_after
 from quorumlog.metadata.configs.tenant import TenantConfig, tenants_of
 from quorumlog.metadata.configs.topic import TOPIC_SETTINGS
 from quorumlog.metadata.features.tenants import TRANSACTIONAL_IDS_MAX
@@ -37,7 +38,6 @@ from ..config import NodeConfig
 from ..controller.client import ControllerClient
 from ..controller.producer_ids import ProducerIdSupply
 from ..leading.leading import Leading
-from ..retry import pause_after
 from .coordinator import Coordinator, internal_topic
 from .led_shard import LedShard, ShardState
 from .marker_tasks import MarkerTasks
@@ -214,7 +214,7 @@ class TransactionCoordinator(Coordinator[LedTransactions]):
         while remaining and _is_alive(led, life):
             remaining = await self._send(led, effect, remaining, decision)
             if remaining:
-                await sleep(pause_after(next(failures), first_pause_s=PAUSE_MIN_S, longest_pause_s=PAUSE_MAX_S))
+                await sleep(pause_after(next(failures), first_s=PAUSE_MIN_S, max_s=PAUSE_MAX_S))
         while _is_alive(led, life) and not self._complete(led, effect):
             await sleep(PAUSE_MAX_S)
 

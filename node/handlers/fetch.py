@@ -26,6 +26,7 @@ from dataclasses import dataclass, field
 from functools import partial
 
 from quorumlog.host.sleep import sleep
+from quorumlog.host.waiting import pause_after
 from quorumlog.partitions.log.residence import PrefetchedRanges
 from quorumlog.partitions.partition import Partition, ReplicaRole
 from quorumlog.partitions.producers.aborted import in_order_of_records
@@ -279,7 +280,8 @@ class Fetch:
         """
         progress = Wakeup()
         now = asyncio.get_running_loop().time
-        pause_s = PAUSE_MAX_S if self.is_large else PAUSE_MIN_S
+        first_pause_s = PAUSE_MAX_S if self.is_large else PAUSE_MIN_S
+        pause_count = 0
         is_last = False
         cold_rounds = 0
         remote_deadline = max(deadline, now() + REMOTE_WAIT_S)
@@ -307,8 +309,8 @@ class Fetch:
                 await progress.wait()
                 is_last = now() >= until - TIMER_ERROR_S
                 if self._min_bytes > 1 and not is_last:
-                    await sleep(min(pause_s, deadline - now()))
-                    pause_s = min(PAUSE_MAX_S, 2 * pause_s)
+                    pause_count += 1
+                    await sleep(min(pause_after(pause_count, first_s=first_pause_s, max_s=PAUSE_MAX_S), deadline - now()))
         finally:
             progress.close()
             self._unsubscribe(progress)

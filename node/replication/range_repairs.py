@@ -19,6 +19,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 
 from quorumlog.host.ports import Clock, Disk, Peers, StorageError
+from quorumlog.host.waiting import pause_after
 from quorumlog.partitions.log.patching import PATCHED_PATH
 from quorumlog.partitions.log.scan import LocatedBatch
 from quorumlog.partitions.log.stored import OFFSET_MAX, last_committed_below, stored_segment_at, survey_start
@@ -27,7 +28,6 @@ from quorumlog.partitions.results import CorruptRange, Damage
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import Offset
 
-from ..retry import pause_after
 from ..tasks import Tasks, cancel_and_wait, wait_at_most
 from .effects import PartitionListener
 from .hidden_batches import HiddenBatches, last_possibly_committed
@@ -211,9 +211,7 @@ class RangeRepairs(PartitionListener):
                     break
                 failures, repair.problem = 0, ""
                 continue
-            await wait_at_most(
-                repair.wake, pause_after(failures, first_pause_s=RETRY_PAUSE_MIN_S, longest_pause_s=RETRY_PAUSE_MAX_S)
-            )
+            await wait_at_most(repair.wake, pause_after(failures, first_s=RETRY_PAUSE_MIN_S, max_s=RETRY_PAUSE_MAX_S))
         del self._repairs[partition]
         self._remember(partition)
 

@@ -12,6 +12,7 @@ from functools import partial
 from itertools import islice
 
 from quorumlog.host.ports import Clock, PeerGone, Peers, PeerStream
+from quorumlog.host.waiting import pause_after
 from quorumlog.metadata.internal_topics import INTERNAL_TOPICS, is_internal
 from quorumlog.partitions.dedup.fetched import FetchedIds, fetched_ids, fetched_ids_if_small
 from quorumlog.partitions.partition import Partition
@@ -22,7 +23,7 @@ from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import BrokerEpoch, NodeId
 
 from ..controller.failure_detector import FailureDetector
-from ..retry import pause_after, retry_while_peer_gone
+from ..retry import retry_while_peer_gone
 from ..summaries import LogSummary
 from ..tasks import Tasks, background_task, cancel_and_wait
 from .messages import DAMAGED, SERVICE, BadMessage, Sections, decode_leader_message
@@ -495,7 +496,7 @@ class ReplicaReceiver:
 
         self._end_handle(partition)
         refusals = self._refusals[partition] = self._refusals.get(partition, 0) + 1
-        pause_s = pause_after(refusals, first_pause_s=RETRY_PAUSE_MIN_S, longest_pause_s=RETRY_PAUSE_MAX_S)
+        pause_s = pause_after(refusals, first_s=RETRY_PAUSE_MIN_S, max_s=RETRY_PAUSE_MAX_S)
         timer = asyncio.get_running_loop().call_later(pause_s, begin)
         self._retries[timer] = None
 

@@ -1,6 +1,5 @@
 """The replication slot and the publication of a capture."""
 
-import time
 from collections.abc import Iterator, Sequence
 from contextlib import closing, suppress
 from dataclasses import dataclass
@@ -8,6 +7,7 @@ from typing import Literal
 
 from psycopg import sql
 
+from quorumlog.admin.retry import attempts
 from quorumlog.connect.cdc.errors import CaptureError
 from quorumlog.connect.cdc.position import Key
 from quorumlog.connect.cdc.postgres.catalog import Attribute, CatalogRelation, PostgresCatalog, SourceTable, read_catalog
@@ -241,10 +241,11 @@ class CaptureDatabase:
 
     def released_slot(self) -> ReplicationSlot | None:
         """Return the slot, after waiting up to `RELEASE_S` for a stream that has just ended to release it."""
-        deadline = time.monotonic() + RELEASE_S
-        while (slot := self.find_slot()) and slot.is_active and time.monotonic() < deadline:
+        for _ in attempts(RELEASE_S, pause_s=RELEASE_STEP_S):
+            slot = self.find_slot()
+            if slot is None or not slot.is_active:
+                break
             self.waits.step()
-            time.sleep(RELEASE_STEP_S)
         return slot
 
     def create_slot(self) -> int:
@@ -271,11 +272,11 @@ class CaptureDatabase:
 
     def drop(self) -> list[str]:
         """Drop the slot and, if the user owns it, the publication. Return the names of what was dropped."""
-        deadline = time.monotonic() + RELEASE_S
-        while not self.has_lock and not self.try_lock():  # a capture that copies does not use its slot
-            if time.monotonic() > deadline:
-                raise TransientDatabaseError(f"a capture is running with replication slot {self.slot}")
-            time.sleep(RELEASE_STEP_S)
+        for _ in attempts(RELEASE_S, pause_s=RELEASE_STEP_S):
+            if self.has_lock or self.try_lock():  # a capture that copies does not use its slot
+                break
+        else:
+            raise TransientDatabaseError(f"a capture is running with replication slot {self.slot}")
         dropped = [f"replication slot {self.slot}"] if self.drop_slot() else []
         if publication := self.catalog([]).publication:
             if publication.is_owned:

@@ -16,6 +16,7 @@ from quorumlog.coordinators.deliveries.ranges import RangeMap, spans_of
 from quorumlog.coordinators.deliveries.states import DeadLetterPending
 from quorumlog.host.ports import PeerGone
 from quorumlog.host.sleep import sleep
+from quorumlog.host.waiting import pause_after
 from quorumlog.metadata.configs.dead_letters import why_unusable
 from quorumlog.metadata.configs.share import TAKES_DEAD_LETTERS
 from quorumlog.metadata.features.conflicts import needed_settings
@@ -27,7 +28,6 @@ from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import Offset, TopicPartition
 from quorumlog.wire.records.record import Record, build_batch, records_at
 
-from ...retry import pause_after
 from ..feature import NodeParts
 from .share_partition import SharePartition
 
@@ -76,7 +76,7 @@ class DeadLetters:
                 share.dead_letter_problem = str(error)
                 if failures == FAILURES_UNTIL_LOGGED:
                     logger.error("%s: dead-letter records of group %r wait: %s", share.partition.tp, share.group_id, error)
-                await sleep(pause_after(failures, first_pause_s=PAUSE_MIN_S, longest_pause_s=PAUSE_MAX_S))
+                await sleep(pause_after(failures, first_s=PAUSE_MIN_S, max_s=PAUSE_MAX_S))
                 continue
             failures = 0
             share.dead_letter_problem = ""

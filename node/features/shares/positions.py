@@ -8,13 +8,13 @@ A node has at most one call in flight per group. It carries the partitions that 
 
 from quorumlog.host.ports import PeerGone, StorageError
 from quorumlog.host.sleep import sleep
+from quorumlog.host.waiting import pause_after
 from quorumlog.metadata.image import NO_LEADER
 from quorumlog.proto import shares_pb2 as pb
 from quorumlog.wire.errors import ClusterError
 from quorumlog.wire.ids import NodeId
 
 from ...peers.parsing import parsed
-from ...retry import pause_after
 from ..feature import NodeParts
 from .share_partition import SharePartition
 
@@ -64,7 +64,7 @@ class PositionKeeper:
             for share in dict.fromkeys([*shares, *waiting]):
                 share.on_no_answer()
             failures += 1
-            await sleep(pause_after(failures, first_pause_s=PAUSE_MIN_S, longest_pause_s=PAUSE_MAX_S))
+            await sleep(pause_after(failures, first_s=PAUSE_MIN_S, max_s=PAUSE_MAX_S))
         del self._waiting[group_id]
 
     async def _call(self, message: pb.PositionRequests) -> pb.PositionAnswers:

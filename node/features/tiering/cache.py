@@ -20,6 +20,7 @@ from typing import NamedTuple
 from quorumlog.host.objects import NoSuchObject, ObjectStore, ObjectStoreError
 from quorumlog.host.ports import Disk, StorageError
 from quorumlog.host.sleep import sleep
+from quorumlog.host.waiting import pause_after
 from quorumlog.partitions.log.segment import Segment
 from quorumlog.partitions.remote.manifest import RemoteSegment
 from quorumlog.partitions.remote.sealed import CorruptObject
@@ -30,7 +31,6 @@ from quorumlog.wire.batches import BatchError
 
 from ...leading.spare_space import SpareSpace
 from ...replication.cold_reads import ColdReads
-from ...retry import pause_after
 from ...tasks import Tasks
 from .health import TieringHealth
 
@@ -272,7 +272,7 @@ class SegmentCache:
         except (ObjectStoreError, CorruptObject, StorageError) as error:
             failures = self._failed.get(key, (0, 0.0))[0] + 1
             longest_s = PAUSE_MAX_S if isinstance(error, ObjectStoreError) else DAMAGE_PAUSE_MAX_S
-            self._failed[key] = failures, self._now() + pause_after(failures, first_pause_s=PAUSE_S, longest_pause_s=longest_s)
+            self._failed[key] = failures, self._now() + pause_after(failures, first_s=PAUSE_S, max_s=longest_s)
             if isinstance(error, NoSuchObject | CorruptObject):  # it may have been merged: the scrubber finds out
                 self.on_checked(key, entry.segment, False)
             else:

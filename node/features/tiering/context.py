@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from quorumlog.host.sleep import sleep
+from quorumlog.host.waiting import pause_after
 from quorumlog.metadata.requests import Request
 
 from ...config import NodeConfig
@@ -12,7 +13,6 @@ from ...controller.client import ControllerClient
 from ...leading.leading import Leading
 from ...replication.cold_reads import ColdReads
 from ...replication.schedule import ChangedPartitions
-from ...retry import pause_after
 from ...tasks import Tasks
 from .bucket import ClaimedBucket
 from .cache import SegmentCache
@@ -45,7 +45,7 @@ class TieringContext:
     def backoff_s(self, failures: int) -> float:
         """Return the pause before the next attempt, after so many failures in a row."""
         interval_s = self.config.remote_check_interval_ms / 1000
-        return pause_after(failures, first_pause_s=interval_s, longest_pause_s=PAUSE_INTERVALS_MAX * interval_s)
+        return pause_after(failures, first_s=interval_s, max_s=PAUSE_INTERVALS_MAX * interval_s)
 
     async def request(self, request: Request) -> None:
         """Send a request to the controller, and wait for its result. Raises ClusterError."""

@@ -25,6 +25,7 @@ from quorumlog.admin.sharing.member import ShareGroupMember
 from quorumlog.admin.sharing.schedule import NodeLimits
 from quorumlog.admin.subscriptions.identity import Origins, read_origins
 from quorumlog.admin.subscriptions.stored import RUNNING, Secrets, StoredSubscription, find_subscription
+from quorumlog.host.waiting import pause_after
 
 from .flow import OVERLOADED, PAUSE_MAX_S, PAUSE_MIN_S, Flow, retry_after_s
 from .message import HEADER_BYTES_MAX, is_wanted, message_of
@@ -117,7 +118,7 @@ class SubscriptionDelivery:
 
     async def run(self) -> None:
         """Deliver records until `stop` is called. While the receiver is unreachable, probe it with a growing pause."""
-        pause_s = RETRY_S
+        failures = 0
         try:
             while not self._is_stopped:
                 try:
@@ -125,10 +126,12 @@ class SubscriptionDelivery:
                 except ReceiverUnreachable as error:
                     if not await self._in_thread(self._has_members):
                         self._on_unreachable(error, self._loop.time())
-                    await self._wait(pause_s)
-                    pause_s = min(PAUSE_MAX_S, 2 * pause_s)
+                    failures += 1
+                    await self._wait(pause_after(failures, first_s=RETRY_S, max_s=PAUSE_MAX_S))
                 else:
-                    pause_s, self._unreachable_since, self._flow = RETRY_S, None, Flow(self.subscription.concurrency_max)
+                    failures = 0
+                    self._unreachable_since = None
+                    self._flow = Flow(self.subscription.concurrency_max)
                     self.outages.on_connected(time.time())
                     await self._run_as_member()
         finally:

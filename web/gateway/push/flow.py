@@ -12,6 +12,7 @@ from email.utils import mktime_tz, parsedate_tz
 from itertools import islice
 
 from quorumlog.admin.sharing.locked import LockedRecord, RecordPosition
+from quorumlog.host.waiting import pause_after
 
 from .waiting import Source, WaitingQueues
 
@@ -38,7 +39,7 @@ class Flow:
         self._limit = float(min(LIMIT_AT_START, limit_max))
         self._has_met_overload = False
         self._reduced_at = float("-inf")  # when the limit was last halved
-        self._pause_s = 0.0
+        self._pause_count = 0
         self._second = 0
         self._finished = 0
         self._finished_before = 0
@@ -95,7 +96,7 @@ class Flow:
 
     def on_success(self, duration_s: float = 0.0) -> None:
         """Raise the limit after a successful request. It doubles with each round until the first overload, then grows by one."""
-        self._pause_s = 0.0
+        self._pause_count = 0
         self._has_just_failed = False
         self._is_slow = duration_s > SLOW_S
         self._tolerance = min(TOLERATED_MAX, self._tolerance + TOLERATED_PER_SUCCESS)
@@ -124,11 +125,12 @@ class Flow:
         """
         if began_at >= self._reduced_at:
             if self.limit == 1:
-                self._pause_s = min(PAUSE_MAX_S, max(PAUSE_MIN_S, 2 * self._pause_s))
+                self._pause_count += 1
             self._limit = max(1.0, self.limit / 2)
             self._reduced_at = now
             self._has_met_overload = True
-        self.paused_until = max(self.paused_until, now + max(self._pause_s, retry_after_s))
+        pause_s = pause_after(self._pause_count, first_s=PAUSE_MIN_S, max_s=PAUSE_MAX_S) if self._pause_count else 0.0
+        self.paused_until = max(self.paused_until, now + max(pause_s, retry_after_s))
 
     def _roll_second(self, now: float) -> None:
         """Start a new count of finished records if a new second has begun."""

@@ -2,6 +2,8 @@
 
 from typing import NamedTuple
 
+from quorumlog.host.waiting import pause_after
+
 INTERVAL_MIN_S, INTERVAL_MAX_S = 2.0, 300.0
 TRANSIENT_S = 30.0  # longer than a failover
 
@@ -22,7 +24,7 @@ class Reports:
     def __init__(self) -> None:
         self._newest: FailureReport | None = None
         self._due_at = float("-inf")
-        self._interval_s = INTERVAL_MIN_S
+        self._report_count = 0  # about the present trouble
         self._trouble_began_at = self._trouble_seen_at = float("-inf")
 
     def on_retriable_error(self, reason: str, now: float) -> None:
@@ -46,8 +48,8 @@ class Reports:
         if self._newest is None or (now < self._due_at and not self._newest.disables):
             return None
         is_new_trouble = now > self._due_at + INTERVAL_MAX_S
-        self._interval_s = INTERVAL_MIN_S if is_new_trouble else min(INTERVAL_MAX_S, 2 * self._interval_s)
-        self._due_at = now + self._interval_s
+        self._report_count = 1 if is_new_trouble else self._report_count + 1
+        self._due_at = now + pause_after(self._report_count, first_s=INTERVAL_MIN_S, max_s=INTERVAL_MAX_S)
         report = self._newest
         self._newest = None
         return report
