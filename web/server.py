@@ -12,6 +12,7 @@ from starlette.types import ASGIApp
 from quorumlog.admin import AdminError, InvalidInput
 from quorumlog.admin.connection import join_address
 from quorumlog.host import loop
+from quorumlog.host.http_server import server_config
 from quorumlog.host.limits import allow_enough_open_files
 from quorumlog.host.renewal import ReloadedValue
 from quorumlog.host.waiting import attempts
@@ -34,17 +35,13 @@ class WebServer:
 
     def __init__(self, name: str, app: ASGIApp, settings: ServerSettings, connections_max: int = CONNECTIONS_MAX) -> None:
         self._name = name
-        config = uvicorn.Config(
+        config = server_config(
             app,
-            http=TimedProtocol,
+            TimedProtocol,
             ssl_certfile=settings.certificate_file,
             ssl_keyfile=settings.key_file,
             ssl_keyfile_password="",  # otherwise OpenSSL would request one from the terminal
-            log_config=None,
             access_log=False,
-            lifespan="off",
-            ws="none",
-            proxy_headers=False,
             server_header=False,
             limit_concurrency=connections_max,
             timeout_keep_alive=KEEP_ALIVE_S,

@@ -4,11 +4,11 @@ import asyncio
 import logging
 from dataclasses import replace
 
-import uvicorn
 from starlette.applications import Starlette
 from uvicorn.protocols.http.h11_impl import H11Protocol
 from uvicorn.server import ServerState
 
+from quorumlog.host.http_server import server_config
 from quorumlog.node.http.login import LoginRules
 from quorumlog.node.http.schemas import SchemaRoutes
 from quorumlog.node.node import Node
@@ -27,9 +27,7 @@ def registry_protocol(node: Node, logger: logging.Logger) -> asyncio.Protocol:
         replace(LoginRules.of(node.config), needs_tls=False),
         on_change=node.audit.changed_schemas,
     )
-    config = uvicorn.Config(
-        Starlette(routes=schemas.routes), log_config=None, lifespan="off", http="h11", ws="none", proxy_headers=False
-    )
+    config = server_config(Starlette(routes=schemas.routes))
     protocol = H11Protocol(config, ServerState(), app_state={})
     protocol.access_log = False
     protocol.logger = logger

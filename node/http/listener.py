@@ -17,6 +17,7 @@ from starlette.routing import Route
 from uvicorn.protocols.http.h11_impl import H11Protocol
 
 from quorumlog.host import text
+from quorumlog.host.http_server import server_config
 from quorumlog.host.renewal import ReloadedValue
 from quorumlog.host.sleep import sleep
 
@@ -72,11 +73,9 @@ class HttpListener:
         """Start to serve HTTP on one or two addresses. Raises ConfigError if it cannot listen there."""
         routes = [Route("/healthz", self._healthz), Route("/readyz", self._readyz), Route("/metrics", self._metrics)]
         routes += self._routes
-        # No headers of proxies: a client must not choose the address that ACLs see.
-        config = uvicorn.Config(
-            Starlette(routes=routes), log_level="warning", lifespan="off", http=_Connection,
-            access_log=False, timeout_graceful_shutdown=1, proxy_headers=False,
-        )  # fmt: skip
+        config = server_config(
+            Starlette(routes=routes), _Connection, log_level="warning", access_log=False, timeout_graceful_shutdown=1
+        )
         config.load()
         self._server = _Server(config)
         bound = listening_socket("http_listen", address)
