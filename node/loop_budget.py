@@ -19,6 +19,8 @@ from typing import Any, Self
 
 TURN_S = 0.008
 UNNOTICED_S = TURN_S / 2  # so much is carried over into later turns, which saves most turns a callback
+SLOW_TURN_S = 0.002  # the part of a turn in which slow requests may start
+SLOW_PAUSE_S = 0.001
 
 
 class LoopBudget:
@@ -36,6 +38,14 @@ class LoopBudget:
         self._spent_s = 0.0
         self._deferred: deque[Callable[[], None]] = deque()
         self._is_renewal_due = False
+        self._slow_starts = _SlowStarts(now)
+
+    def may_start(self, resume: Callable[[], None], *, is_slow: bool) -> bool:
+        """Return whether a request may start now. If not, `resume` is called in a later turn."""
+        if self.is_spent:
+            self.defer(resume)
+            return False
+        return not is_slow or self._slow_starts.may_start(resume)
 
     def charge(self, seconds: float) -> None:
         """Count the duration of a step."""
@@ -83,6 +93,47 @@ class LoopBudget:
         self._steps = 0
         self._spent_s = 0.0
         self.is_spent = False
+
+
+class _SlowStarts:
+    """Limits the time that all connections together spend starting slow requests in one turn of the event loop.
+
+    The whole budget protects the node's timers from all requests. This part of it protects produce and fetch from the slow ones:
+    if those must wait, a pause precedes their turn.
+    """
+
+    def __init__(self, now: Callable[[], float]) -> None:
+        self._now = now
+        self._waiting: deque[Callable[[], None]] = deque()
+        self._ends_at: float | None = None  # the present turn; None before its first request
+
+    def may_start(self, resume: Callable[[], None]) -> bool:
+        """Whether a request may start now. If not, `resume` is called in a later turn."""
+        if self._is_over:
+            self._waiting.append(resume)
+            return False
+        if self._ends_at is None:
+            self._ends_at = self._now() + SLOW_TURN_S
+            asyncio.get_running_loop().call_soon(self._end_turn)
+        return True
+
+    @property
+    def _is_over(self) -> bool:
+        return self._ends_at is not None and self._now() >= self._ends_at
+
+    def _end_turn(self) -> None:
+        """End the present turn. If requests wait, schedule the next one after a pause."""
+        if self._waiting:
+            self._ends_at = self._now()
+            asyncio.get_running_loop().call_later(SLOW_PAUSE_S, self._begin)
+        else:
+            self._ends_at = None
+
+    def _begin(self) -> None:
+        """Begin a turn, and resume waiting connections until its time is used up."""
+        self._ends_at = None
+        while self._waiting and not self._is_over:
+            self._waiting.popleft()()
 
 
 class Budgeted(Coroutine[Any, Any, None]):

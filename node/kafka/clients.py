@@ -20,7 +20,6 @@ from ..loop_budget import LoopBudget
 from ..measures.requests import RequestTimes
 from .budget import Budget
 from .connection_limits import ConnectionLimits, UserConnections
-from .large_requests import Starts
 from .throttling import rates_of
 
 logger = logging.getLogger(__name__)
@@ -75,7 +74,6 @@ class ClientConnections:
         self.on_left: Callable[[Client], None] = lambda _: None  # its connection has ended
         self.needs_connection: Callable[[Client], bool] = lambda _: False  # such as for the locks of a share group
         self.times = RequestTimes()
-        self.starts = Starts(now)
         self.loop_budget = loop_budget or LoopBudget(now)
         self._wait_of_connection = wait_of_connection
         self.limits = ConnectionLimits(lambda name: broker_value(image(), name, config.broker_defaults, config.node_id))

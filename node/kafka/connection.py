@@ -208,11 +208,7 @@ class KafkaConnection(asyncio.Protocol):
         if self.client.in_burst_until and self._loop.time() < self.client.in_burst_until:
             starts_max = REQUESTS_IN_BURST
         while self._frames and self._may_start() and started < starts_max:
-            if self._loop_budget.is_spent:
-                self._loop_budget.defer(self._run_scheduled_pump)
-                self._pump_is_due = True
-                break
-            if self._frames[0][0] not in self._quick_apis and not self._clients.starts.may_start(self._run_scheduled_pump):
+            if not self._loop_budget.may_start(self._run_scheduled_pump, is_slow=self._frames[0][0] not in self._quick_apis):
                 self._pump_is_due = True
                 break
             began = now
