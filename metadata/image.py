@@ -271,6 +271,10 @@ class Image:
     def topic(self, name: str) -> Topic | None:
         return self.topics.get(name)
 
+    def requested_name(self, name: str | None, topic_id: UUID) -> str:
+        """Return the name of a topic that a request identifies by its name or by its id. It is empty if the id is unknown."""
+        return name if name is not None else self.topic_names.get(topic_id, "")
+
     def partition(self, name: str, partition: int) -> PartitionState | None:
         topic = self.topics.get(name)
         return topic.partitions.get(partition) if topic else None

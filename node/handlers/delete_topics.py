@@ -88,7 +88,7 @@ def _result(requested: TopicReference, deleted: DeletedTopic) -> responses.Delet
 
 def _admits(services: ControllerServices, call: Call[requests.DeleteTopics], topic: TopicReference) -> bool:
     """Charge a topic's partitions to the client's quota, and return whether the quota allows their deletion."""
-    name = topic.name if topic.name is not None else services.image.topic_names.get(topic.topic_id or NO_TOPIC_ID, "")
+    name = services.image.requested_name(topic.name, topic.topic_id or NO_TOPIC_ID)
     existing = services.image.topics.get(name)
     count = 0 if existing is None else len(existing.partitions)
     return services.throttling.may_change_partitions(call, count, is_strict=call.version >= STRICT_FROM)

@@ -445,7 +445,7 @@ class Fetch:
 
     def _tp(self, item: WantedPartition) -> TopicPartition:
         """Return the topic name and index of a requested partition. The name is empty if the topic id is unknown."""
-        topic = item.topic if item.topic is not None else self._services.image.topic_names.get(item.topic_id, "")
+        topic = self._services.image.requested_name(item.topic, item.topic_id)
         return TopicPartition(topic, item.wanted.partition)
 
     def _summary_of(self, read: PartitionRead) -> ReadSummary:

@@ -103,7 +103,7 @@ class Appends:
         """Yield a new outcome and the records for each partition of the request. Each outcome is also added to the answer."""
         unacknowledged = self._call.client.unacknowledged
         for topic in self._request.topics:
-            name = topic.name if topic.name is not None else self.services.image.topic_names.get(topic.topic_id, "")
+            name = self.services.image.requested_name(topic.name, topic.topic_id)
             name_and_id = topic.name, topic.topic_id
             for partition in topic.partitions:
                 pipelining = unacknowledged.on_batch((topic.name or topic.topic_id, partition.index), partition.records)

@@ -205,7 +205,7 @@ def _wrapped(dispatcher: Dispatcher, api_key: int, handle: Callable[[AnyApi, Ser
 def _is_resent(services: Services, request: ProduceRequest) -> bool:
     """Return whether this node has stored one of the request's batches before. Their headers must be valid."""
     for topic in request.topics:
-        name = _name_of(services, topic)
+        name = services.image.requested_name(topic.name, topic.topic_id)
         for produced in topic.partitions:
             partition = services.replicas.partitions.get(TopicPartition(name, produced.index))
             if partition is not None and partition.appender.has_stored(
@@ -242,12 +242,7 @@ def _refuse_fetch(services: Services, call: Call[FetchRequest]) -> FetchResponse
 
 def _error_for(services: Services, call: Call[Any], operation: Operation, topic: FetchTopic | ProduceTopic) -> ErrorCode:
     """Return the hint's error code, or the denial that the client would get without a hint. A denial is audited."""
-    name = _name_of(services, topic)
+    name = services.image.requested_name(topic.name, topic.topic_id)
     if name and services.authorizer.refuses(call.client, operation, ResourceType.TOPIC, name):
         return ErrorCode.topic_authorization_failed
     return HINT
-
-
-def _name_of(services: Services, topic: FetchTopic | ProduceTopic) -> str:
-    """Return the name of a requested topic. It is empty if the topic's id is unknown."""
-    return topic.name if topic.name is not None else services.image.topic_names.get(topic.topic_id, "")
