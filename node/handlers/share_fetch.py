@@ -63,17 +63,25 @@ def handle_share_fetch(services: ShareServices, call: Call[requests.ShareFetch])
         shares.summons.notify_other_nodes(session.group_id)
     acknowledged = acknowledge(services, call, session, is_fetch=True)
     config = shares.config_of(session.group_id)
-    has_no_jobs = message.max_records > 0 and (session.fetches_one_node_at_a_time or message.share_session_epoch == INITIAL_EPOCH)
-    # If an idle member still holds locks, its client has lost an acknowledgment. The locks would keep it from getting new jobs.
-    if config.limits_members and has_no_jobs and not session.manages_own_locks:
-        shares.release(session)
-    if session.manages_own_locks and message.share_session_epoch == INITIAL_EPOCH:
-        shares.require_renewal(session)
+    _check_earlier_locks(services, message, session, config)
     fetch = ShareFetch(services, call, session, config, acknowledged)
     if message.share_session_epoch == FINAL_EPOCH:
         shares.sessions.close(session)
     fetch.attempt(is_last=message.max_wait_ms <= 0)  # before the acknowledgments are sent to the coordinator
     return fetch.answer()
+
+
+def _check_earlier_locks(
+    services: ShareServices, message: requests.ShareFetch, session: ShareSession, config: ShareConfig
+) -> None:
+    """Release the locks that the member may have forgotten, or require their renewal if it manages them itself."""
+    is_new = message.share_session_epoch == INITIAL_EPOCH
+    has_no_jobs = message.max_records > 0 and (session.fetches_one_node_at_a_time or is_new)
+    # If an idle member still holds locks, its client has lost an acknowledgment. The locks would keep it from getting new jobs.
+    if has_no_jobs and session.is_limited_by(config):
+        services.shares.release(session)
+    elif is_new and session.manages_own_locks:
+        services.shares.require_renewal(session)
 
 
 async def _watch(services: ShareServices, call: Call[requests.ShareFetch]) -> Fields:
@@ -134,7 +142,7 @@ class ShareFetch:
         config = self._config
         message = self._call.message
         room = RECORDS_MAX
-        if config.limits_members and not self._session.manages_own_locks:
+        if self._session.is_limited_by(config):
             room = config.share_member_max_record_locks - self._services.shares.held_by(self._session)
         is_exact = message.share_acquire_mode == RECORD_LIMIT or config.share_acquire_mode == "record_limit"
         return AcquisitionBudget(self._session.member_id, min(message.max_records, room), is_exact or config.limits_members)
@@ -202,7 +210,7 @@ class ShareFetch:
         """Acquire records from one share partition within the byte limit `room`, and return their size in bytes."""
         if not self._session.may_fetch_ahead or self._config.is_pushed:  # a gateway first renews the locks that it knows
             share.release_inherited_locks(self._session.member_id)
-        if self._config.limits_members and not (self._session.fetches_one_node_at_a_time or self._session.manages_own_locks):
+        if self._session.is_limited_by(self._config) and not self._session.fetches_one_node_at_a_time:
             image = self._services.image
             self._demand.lock_duration_factor = min(len(image.brokers), len(image.topics[share.partition.tp.topic].partitions))
         try:

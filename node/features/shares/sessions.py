@@ -4,6 +4,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator
 from dataclasses import dataclass, field
 
 from quorumlog.coordinators.groups.share.groups import MEMBER_ID_CHARACTERS_MAX
+from quorumlog.metadata.configs.share import ShareConfig
 from quorumlog.security.client import Client
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import NodeId, TopicIdPartition
@@ -58,6 +59,10 @@ class ShareSession:
     def manages_own_locks(self) -> bool:
         """Whether the member is quorumlog's own share client (`wire/workers.py`)."""
         return manages_own_locks(self.member_id)
+
+    def is_limited_by(self, config: ShareConfig) -> bool:
+        """Return whether the node limits the member's locks and chooses their duration: in a queue, for a Kafka client."""
+        return config.limits_members and not self.manages_own_locks
 
     def is_overdue(self, partition_id: TopicIdPartition, now: float) -> bool:
         """Return whether the time for the member's job from a partition is over, without an acknowledgment or a later fetch."""
