@@ -5,6 +5,7 @@ import logging
 import os
 import threading
 import time
+from collections import defaultdict
 from collections.abc import Callable, Collection
 from dataclasses import dataclass
 from uuid import uuid4
@@ -57,6 +58,7 @@ class ShareClient:
         on_error: Gets the errors of the cluster. By default, they are logged.
         linger_s: The pause after a fetch that took the last records. Records that arrive one by one then share a replicated
             write, instead of costing two each. It slows a group with order by key, where an acknowledgment frees the next record.
+        node_limits: Limits for each node. With them, it fetches only what `set_demand` asks for.
     """
 
     def __init__(
@@ -68,11 +70,12 @@ class ShareClient:
         on_records: Callable[[str, list[LockedRecord]], None],
         on_error: Callable[[AdminError], None] | None = None,
         linger_s: float = 0.0,
+        node_limits: NodeLimits | None = None,
     ) -> None:
         self._admin = admin
         self._report = on_error
         self._lock = threading.RLock()  # Celery calls `pause` in a signal handler
-        self._schedule = Schedule(capacity, linger_s)
+        self._schedule = Schedule(capacity, linger_s, node_limits)
         self._memberships: dict[str, Membership] = {}  # by group
         self._feeds: dict[str, Feed] = {}  # by address
         self._closed = threading.Event()
@@ -117,12 +120,14 @@ class ShareClient:
             self._schedule.capacity = capacity
         self._wake_feeds()
 
-    def set_node_limits(self, limits: NodeLimits) -> None:
-        """Limit the records that are fetched from each node. Call it again after `on_records`."""
+    def set_demand(self, demand: defaultdict[str, int]) -> None:
+        """Set how many records a client with `node_limits` fetches next from each node. Call it again after `on_records`."""
         with self._lock:
-            previous = self._schedule.node_limits
-            self._schedule.node_limits = limits
-            nodes = [node for node in list(self._feeds) if limits.demand[node] and not (previous and previous.demand[node])]
+            limits = self._schedule.node_limits
+            if limits is None:  # `close` removes them
+                return
+            nodes = [node for node in list(self._feeds) if demand[node] and not limits.demand[node]]
+            limits.demand = demand
         self._wake_feeds_at(nodes)
 
     def begin(self, locked: LockedRecord) -> bool:

@@ -6,7 +6,7 @@ watch says when to fetch again. Without a watch, the client polls.
 
 from collections import defaultdict
 from collections.abc import Collection, Mapping
-from dataclasses import dataclass, field
+from dataclasses import KW_ONLY, dataclass, field
 from itertools import count
 from math import ceil, inf
 from uuid import UUID
@@ -69,11 +69,13 @@ class Exchange:
     began_at: float
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class NodeLimits:
     """Limits for each node, for an owner that keeps a stock of records instead of starting each at once."""
 
-    demand: defaultdict[str, int]  # for the next fetch, by address; 0 once that has brought records
+    # For the next fetch, by address; 0 once that has brought records.
+    demand: defaultdict[str, int] = field(default_factory=lambda: defaultdict(int))
+    _: KW_ONLY
     held_max: int
     held_bytes_max: int
 
@@ -90,10 +92,10 @@ class NodeLimits:
 class Schedule:
     """The locks and sources of a `ShareClient`, which owns it and guards it with a lock."""
 
-    def __init__(self, capacity: int, linger_s: float = 0.0) -> None:
+    def __init__(self, capacity: int, linger_s: float = 0.0, node_limits: NodeLimits | None = None) -> None:
         self.capacity = capacity  # the most records that the client holds unacknowledged
         self.paused_groups: set[str] = set()
-        self.node_limits: NodeLimits | None = None
+        self.node_limits = node_limits
         self._linger_s = linger_s
         self._sources: dict[tuple[str, str], Source] = {}  # by group and node
         self._topic_ids: dict[str, UUID] = {}  # by group

@@ -175,7 +175,8 @@ class SubscriptionDelivery:
         client = self._client = ShareClient(
             self._admin,
             client_id=CLIENT_ID,
-            capacity=sys.maxsize,  # the limits are for each node
+            capacity=sys.maxsize,
+            node_limits=NodeLimits(held_max=HELD_MAX, held_bytes_max=HELD_BYTES_MAX),
             on_records=lambda node, records: self._call_in_loop(self._on_locked, Feed(client, node), records),
             on_error=partial(self._call_in_loop, self._on_cluster_error),
         )
@@ -268,7 +269,7 @@ class SubscriptionDelivery:
             demand[feed.node] = stock - waiting if waiting <= stock // 2 else 0
             if not demand[feed.node]:
                 self._refill_at[feed] = stock // 2
-        self._client.set_node_limits(NodeLimits(demand, HELD_MAX, HELD_BYTES_MAX))
+        self._client.set_demand(demand)
 
     def _on_locked(self, feed: Feed, records: list[LockedRecord]) -> None:
         """Queue newly locked records for sending. Those that the filter excludes are acknowledged at once."""
