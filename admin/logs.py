@@ -249,11 +249,7 @@ class Logs:
 
     def _states(self, topic: str, report: ReportName[list[State]], kind: type[State]) -> list[State]:
         """Collect a report about the topic's replicas from all nodes that respond, sorted by partition and node."""
-        reports = self._transport.try_each(
-            self._topics.metadata(()).brokers,
-            lambda node: self._configs.state(Resource.topic(topic), report.name, node=node),
-        )
-        states = [typed(kind, entry | {"node": node}) for node, entries in reports.items() for entry in entries or ()]
+        states = replica_states(self._transport, topic, report, kind, nodes=self._topics.metadata(()).brokers)
         return sorted(states, key=lambda state: (state.partition, state.node))
 
     def _wait(
@@ -303,3 +299,20 @@ def _directory(node: int, result: Struct) -> Directory:
     logs = {partition: Log(entry.partition_size, entry.offset_lag) for partition, entry in by_place(result.topics).items()}
     error = error_in(result, result.log_dir)
     return Directory(node, result.log_dir, total, free, logs, str(error) if error else None)
+
+
+def replica_states(
+    transport: Transport,
+    topic: str,
+    report: ReportName[list[State]],
+    kind: type[State],
+    *,
+    nodes: Iterable[int],
+    timeout_s: float | None = None,
+) -> list[State]:
+    """Collect a report about the topic's replicas from those of the nodes that respond. Apache Kafka has no such reports."""
+    configs = Configs(transport)
+    reports = transport.try_each(
+        nodes, lambda node: configs.state(Resource.topic(topic), report.name, node=node, timeout_s=timeout_s)
+    )
+    return [typed(kind, entry | {"node": node}) for node, entries in reports.items() for entry in entries or ()]

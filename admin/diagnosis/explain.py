@@ -3,11 +3,10 @@
 import time
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
-from typing import TypeVar
 
 from quorumlog.admin.client import Admin
 from quorumlog.admin.configs import Resource
-from quorumlog.admin.json_values import typed
+from quorumlog.admin.logs import replica_states
 from quorumlog.admin.moves import LISTS, RATES
 from quorumlog.admin.node_states import TIMEOUT_S
 from quorumlog.wire import reports
@@ -19,8 +18,6 @@ from .state import read_state
 
 GROWTH_INTERVAL_S = 1.0
 THROTTLED, RATE = LISTS[1], RATES[1]  # of followers
-
-Entry = TypeVar("Entry")
 
 
 def read_facts(admin: Admin, place: TopicPartition) -> Facts:
@@ -35,7 +32,12 @@ def read_facts(admin: Admin, place: TopicPartition) -> Facts:
     settings = admin.configs.of_topic(place.topic)
     responding = [node for node in partition.replicas if node in state.up]
     lagging = [node for node in responding if node not in partition.in_sync]
-    verifications = _reported(admin, place, responding, reports.VERIFICATIONS, reports.Verification)
+    verifications = replica_states(
+        admin.transport, place.topic, reports.VERIFICATIONS, reports.Verification, nodes=responding, timeout_s=TIMEOUT_S
+    )
+    corrupt = replica_states(
+        admin.transport, place.topic, reports.CORRUPT_RECORDS, reports.CorruptRecords, nodes=responding, timeout_s=TIMEOUT_S
+    )
     return Facts(
         name=f"{place.topic}:{place.partition}",
         # Without a quorum, the ISR and the leader are those of the time before.
@@ -49,24 +51,11 @@ def read_facts(admin: Admin, place: TopicPartition) -> Facts:
         throttles=_throttles(admin, settings.get(THROTTLED, ""), place.partition, lagging),
         min_in_sync=int(settings[MIN_IN_SYNC]),
         slow=state.slow,
-        corrupt=_reported(admin, place, responding, reports.CORRUPT_RECORDS, reports.CorruptRecords),
-        stalled_repairs=[replica.node for replica in verifications if replica.is_irreplaceable],
+        corrupt=[records for records in corrupt if records.partition == place.partition],
+        stalled_repairs=[
+            replica.node for replica in verifications if replica.partition == place.partition and replica.is_irreplaceable
+        ],
     )
-
-
-def _reported(
-    admin: Admin, place: TopicPartition, nodes: Sequence[int], report: reports.ReportName[list[Entry]], kind: type[Entry]
-) -> list[Entry]:
-    """Return what these nodes report about their replicas of the partition. Kafka has no such reports."""
-    by_node = admin.transport.try_each(
-        nodes, lambda node: admin.configs.state(Resource.topic(place.topic), report.name, node=node, timeout_s=TIMEOUT_S)
-    )
-    return [
-        typed(kind, entry | {"node": node})
-        for node, entries in by_node.items()
-        for entry in entries or ()
-        if entry["partition"] == place.partition
-    ]
 
 
 def _growing(admin: Admin, partition: TopicPartition, nodes: Sequence[int]) -> dict[int, Replica]:
