@@ -6,8 +6,7 @@ import shlex
 import signal
 import time
 from collections import deque
-from dataclasses import replace
-from functools import partial
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, TypeVar
 
@@ -81,6 +80,37 @@ timeout_option = click.option(
 )
 
 
+@dataclass(frozen=True, slots=True)
+class UpOptions:
+    """The options of `quorumlog local up`, as the user gave them."""
+
+    node_count: int | None
+    directory: Path
+    base_port: int | None
+    settings: tuple[tuple[str, str], ...]
+    unset: tuple[str, ...]
+    secure: bool
+    tiered: bool
+    restore_from: str | None
+    detach: bool
+    console: bool | None
+    console_port: int | None
+    containers: bool | None
+    container_host: str | None
+    memory: bool
+    faults_port: int | None
+    listen_host: str | None
+    advertised_host: str | None
+    ready_listen: str | None
+    timeout_s: float
+
+    def choose_console_port(self, remembered: int | None = None) -> int | None:
+        return _choose(self.console, given=self.console_port, remembered=remembered, default=CONSOLE_PORT)
+
+    def choose_container_host(self, remembered: str | None = None) -> str | None:
+        return _choose(self.containers, given=self.container_host, remembered=remembered, default=DOCKER_HOST_NAME)
+
+
 @click.group(cls=AliasedGroup)
 def local() -> None:
     """Run a cluster of node processes on this machine."""
@@ -135,27 +165,7 @@ def local() -> None:
     help="With --memory: respond to /readyz here once the cluster has started.",
 )
 @timeout_option
-def up(
-    node_count: int | None,
-    directory: Path,
-    base_port: int | None,
-    settings: tuple[tuple[str, str], ...],
-    unset: tuple[str, ...],
-    secure: bool,
-    tiered: bool,
-    restore_from: str | None,
-    detach: bool,
-    console: bool | None,
-    console_port: int | None,
-    containers: bool | None,
-    container_host: str | None,
-    memory: bool,
-    faults_port: int | None,
-    listen_host: str | None,
-    advertised_host: str | None,
-    ready_listen: str | None,
-    timeout_s: float,
-) -> None:
+def up(**given: Any) -> None:
     """Start a cluster and run it until Ctrl-C. It keeps its data and its options for the next start.
 
     Without --dir and --memory, this is your development cluster: it is at localhost:9092, has the web console, and the other
@@ -170,73 +180,93 @@ def up(
     Node i listens on the base port + i - 1 for Kafka, + 100 for its peers, + 200 for HTTP, + 300 for containers.
     DIR/cluster.json is there while the cluster is up.
     """
-    source_of = click.get_current_context().get_parameter_source
-    if (console is False and console_port) or (containers is False and container_host):
+    options = UpOptions(**given)
+    if (options.console is False and options.console_port) or (options.containers is False and options.container_host):
         raise click.UsageError("--no-console excludes --console-port, and --no-containers excludes --container-host")
-    choose_console = partial(_choose, console, given=console_port, default=CONSOLE_PORT)
-    choose_containers = partial(_choose, containers, given=container_host, default=DOCKER_HOST_NAME)
-    has_directory = source_of("directory") is not ParameterSource.DEFAULT
-    if not (memory or secure or detach or restore_from or has_directory) and (reason := why_node_unsupported()):
+    has_directory = _source_of("directory") is not ParameterSource.DEFAULT
+    needs_processes = options.secure or options.detach or options.restore_from or has_directory
+    if options.memory:
+        _up_in_memory(options)
+    elif not needs_processes and (reason := why_node_unsupported()):
         click.echo(f"The nodes run in memory and keep no data, because {reason}.", err=True)
-        memory = True
-    if memory:
-        if secure or detach or unset or source_of("directory") is ParameterSource.COMMANDLINE:
-            raise click.UsageError("--memory excludes --dir, --secure, --detach and --unset")
-        if restore_from:
-            raise click.UsageError("--restore-from needs --dir")
-        from quorumlog.cli.machine.local_memory import run_in_memory  # the code of a node: other commands need not load it
-
-        run_in_memory(
-            node_count or DEFAULT_NODE_COUNT,
-            faults_port=faults_port,
-            console_port=choose_console(remembered=None),
-            container_host=choose_containers(remembered=None),
-            listen_host=listen_host or HOST,
-            advertised_host=advertised_host,
-            ready_listen=ready_listen,
-            tiered=tiered,
-            base_port=base_port or DEFAULT_BASE_PORT,
-            settings=dict(settings),
-        )
-    elif listen_host or advertised_host or source_of("ready_listen") is ParameterSource.COMMANDLINE:
-        raise click.UsageError("--listen-host, --advertised-host and --ready-listen need --memory")
-    elif faults_port is not None:
-        raise click.UsageError("--faults-port needs --memory: node processes have no code for faults")
-    elif reason := why_node_unsupported():
-        raise click.ClickException(f"{reason}. `quorumlog local up --memory` runs a cluster until Ctrl-C.")
-    elif restore_from and secure:
-        raise click.UsageError("--restore-from excludes --secure: a restored cluster has the users of the old one")
+        _up_in_memory(options)
     else:
-        processes = LocalProcesses(directory, die_with_parent=False)
-        is_development = processes.directory == development_directory()
-        if is_development:
-            forget_standard_cluster()
-        before = RememberedOptions.read(directory) or RememberedOptions(console_port=CONSOLE_PORT if is_development else None)
-        options = replace(
-            before.with_settings(dict(settings), unset),
-            console_port=choose_console(remembered=before.console_port),
-            container_host=choose_containers(remembered=before.container_host),
-        )
-        may_be_repeated = is_development and detach and not (secure or tiered or restore_from)
-        if may_be_repeated and _is_up(processes, options, node_count=node_count, base_port=base_port):
-            print_addresses(processes, options, "already running", detach=True)
-            return
-        if is_development and read_layout(directory) is None:
-            base_port = base_port or BASE_PORT
-        if kept := options.settings.keys() - RememberedOptions().with_settings(dict(settings), ()).settings.keys():
-            click.echo(f"settings of the last start: {', '.join(sorted(kept))}; --unset KEY removes one", err=True)
-        restore = {"restore_from": restore_from} if restore_from else {}
-        run_processes(
-            directory,
-            options,
-            secure=secure,
-            tiered=tiered or bool(restore_from),
-            detach=detach,
-            node_count=node_count,
-            base_port=base_port,
-            timeout_s=timeout_s,
-            **restore,
-        )
+        _check_for_processes(options)
+        _up_as_processes(options)
+
+
+def _up_in_memory(options: UpOptions) -> None:
+    """Run all nodes in this process until Ctrl-C."""
+    if options.secure or options.detach or options.unset or _source_of("directory") is ParameterSource.COMMANDLINE:
+        raise click.UsageError("--memory excludes --dir, --secure, --detach and --unset")
+    if options.restore_from:
+        raise click.UsageError("--restore-from needs --dir")
+    from quorumlog.cli.machine.local_memory import run_in_memory  # the code of a node: other commands need not load it
+
+    run_in_memory(
+        options.node_count or DEFAULT_NODE_COUNT,
+        faults_port=options.faults_port,
+        console_port=options.choose_console_port(),
+        container_host=options.choose_container_host(),
+        listen_host=options.listen_host or HOST,
+        advertised_host=options.advertised_host,
+        ready_listen=options.ready_listen,
+        tiered=options.tiered,
+        base_port=options.base_port or DEFAULT_BASE_PORT,
+        settings=dict(options.settings),
+    )
+
+
+def _check_for_processes(options: UpOptions) -> None:
+    """Raise an error if node processes cannot run with these options, or on this machine."""
+    if options.listen_host or options.advertised_host or _source_of("ready_listen") is ParameterSource.COMMANDLINE:
+        raise click.UsageError("--listen-host, --advertised-host and --ready-listen need --memory")
+    if options.faults_port is not None:
+        raise click.UsageError("--faults-port needs --memory: node processes have no code for faults")
+    if reason := why_node_unsupported():
+        raise click.ClickException(f"{reason}. `quorumlog local up --memory` runs a cluster until Ctrl-C.")
+    if options.restore_from and options.secure:
+        raise click.UsageError("--restore-from excludes --secure: a restored cluster has the users of the old one")
+
+
+def _up_as_processes(options: UpOptions) -> None:
+    """Start node processes with these options and those that the directory remembers from its last start."""
+    directory = options.directory
+    settings = dict(options.settings)
+    processes = LocalProcesses(directory, die_with_parent=False)
+    is_development = processes.directory == development_directory()
+    if is_development:
+        forget_standard_cluster()
+    before = RememberedOptions.read(directory) or RememberedOptions(console_port=CONSOLE_PORT if is_development else None)
+    remembered = replace(
+        before.with_settings(settings, options.unset),
+        console_port=options.choose_console_port(before.console_port),
+        container_host=options.choose_container_host(before.container_host),
+    )
+    may_be_repeated = is_development and options.detach and not (options.secure or options.tiered or options.restore_from)
+    if may_be_repeated and _is_up(processes, remembered, node_count=options.node_count, base_port=options.base_port):
+        print_addresses(processes, remembered, "already running", detach=True)
+        return
+    default_port = BASE_PORT if is_development and read_layout(directory) is None else None
+    if kept := remembered.settings.keys() - RememberedOptions().with_settings(settings, ()).settings.keys():
+        click.echo(f"settings of the last start: {', '.join(sorted(kept))}; --unset KEY removes one", err=True)
+    restore = {"restore_from": options.restore_from} if options.restore_from else {}
+    run_processes(
+        directory,
+        remembered,
+        secure=options.secure,
+        tiered=options.tiered or bool(options.restore_from),
+        detach=options.detach,
+        node_count=options.node_count,
+        base_port=options.base_port or default_port,
+        timeout_s=options.timeout_s,
+        **restore,
+    )
+
+
+def _source_of(parameter: str) -> ParameterSource | None:
+    """Return whether a parameter of the running command comes from the command line, the environment or its default."""
+    return click.get_current_context().get_parameter_source(parameter)
 
 
 def _choose(is_wanted: bool | None, *, given: T | None, remembered: T | None, default: T) -> T | None:
