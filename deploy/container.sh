@@ -59,12 +59,10 @@ if [ -n "$missing" ]; then
   exit 2
 fi
 
-only_new_cluster=--only-new-cluster
+format_for=new-cluster
 case ${QUORUMLOG_REPLACED_DISK:-no} in
-  yes) only_new_cluster= ;;
+  yes) format_for=any-cluster ;;
   no | false) ;;
   *) echo "warning: QUORUMLOG_REPLACED_DISK is ignored, because only the value 'yes' confirms a replaced disk" >&2 ;;
 esac
-run python -m quorumlog.node format --data-dir "$QUORUMLOG_DATA_DIR" --cluster-id "$QUORUMLOG_CLUSTER_ID" \
-  --node-id "$QUORUMLOG_NODE_ID" --ignore-formatted $only_new_cluster
-run python -m quorumlog.node run
+run python -m quorumlog.node run --format "$format_for"

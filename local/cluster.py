@@ -194,18 +194,15 @@ class LocalProcesses:
         try:
             for node in nodes:
                 write_atomic(node.config_file, toml_text(config_fields(node, nodes, layout)))
-            if not layout.formatted:
-                if restore_from is None:
-                    self._format_all(nodes, layout, format_options)
-                else:
-                    self._restore_all(nodes, restore_from)
-                write_layout(self.directory, replace(layout, formatted=True))
+            if not layout.formatted and self._prepare_data(layout, format_options, restore_from):
+                layout = replace(layout, formatted=True)
+                write_layout(self.directory, layout)
             for node in nodes:
-                self._spawn(node)
+                self._spawn(node, formats=not layout.formatted)
             self.wait_ready(timeout_s=timeout_s)
-            self._write_cluster_file()
+            self._record_start(layout)
         except StillCopying:
-            self._write_cluster_file()
+            self._record_start(layout)
             raise
         except BaseException:
             self.kill_all()
@@ -387,6 +384,26 @@ class LocalProcesses:
             remedy = f"`{local_command('down', self.directory)}` stops the cluster"
             raise LocalClusterError(f"node {node.node_id} of {self.directory} {state}, as process {pid}. {remedy}")
 
+    def _prepare_data(self, layout: ClusterLayout, format_options: Sequence[str], restore_from: str | None) -> bool:
+        """Restore or format the data directories of a new cluster. Return False if each node can format its own as it starts.
+
+        That saves an interpreter. But another version may be unable to, and a password must not stay in a node's command line.
+        """
+        nodes = layout.nodes(self.directory)
+        if restore_from is not None:
+            self._restore_all(nodes, restore_from)
+        elif format_options or self._node_command != NODE_COMMAND:
+            self._format_all(nodes, layout, format_options)
+        else:
+            return False
+        return True
+
+    def _record_start(self, layout: ClusterLayout) -> None:
+        """Save that the nodes are formatted and running."""
+        if not layout.formatted:
+            write_layout(self.directory, replace(layout, formatted=True))
+        self._write_cluster_file()
+
     def _format_all(self, nodes: Sequence[LocalNode], layout: ClusterLayout, options: Sequence[str]) -> None:
         voters = ",".join(str(voter) for voter in layout.voter_ids)
         for node in nodes:
@@ -435,9 +452,11 @@ class LocalProcesses:
             for key, value in self.layout.settings.items()
         }
 
-    def _spawn(self, node: LocalNode) -> None:
+    def _spawn(self, node: LocalNode, *, formats: bool = False) -> None:
         node_settings = self._settings_of(node)
         options = [word for key, value in node_settings.items() for word in ("--set", f"{key}={value}")]
+        if formats:
+            options += ["--format", "any-cluster"]
         command = [*self._node_command, *node.run_words, *options]
         # A cluster that has always been open starts also after a test has created users or ACLs.
         had_own_listeners = self.directory / "own-listeners"

@@ -72,7 +72,10 @@ class SecuredLocal:
         from quorumlog.local.certificates import listener_pair, make_certificates  # `local up --memory` lacks its library
 
         layout = read_layout(self.directory)
-        if layout is not None and layout.formatted and not self.exists:
+        has_data = layout is not None and (
+            layout.formatted or any(node.data_dir.exists() for node in layout.nodes(self.directory))
+        )
+        if has_data and not self.exists:
             raise LocalClusterError(f"the cluster in {self.directory} has no administrator: --secure needs a new directory")
         make_certificates(self._certificates, cluster_id="local", specs=[listener_pair(HOSTS)], validity=CERTIFICATE_VALIDITY)
         if not self.exists:

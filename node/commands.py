@@ -14,6 +14,7 @@ from .config import ConfigError, load_config, parse_settings
 from .config import page as settings_page
 from .config.variables import describe_unknown
 from .process import run_node
+from .storage.commands import FIRST_USERS_VARIABLE, format_directory
 from .storage.opening import refuse
 from .telemetry import page as metrics_page
 
@@ -27,13 +28,30 @@ from .telemetry import page as metrics_page
     metavar="NAME=VALUE",
     help="A node setting. It overrides the file and the environment. Repeatable.",
 )
-def run_command(config_file: str | None, settings: Sequence[str]) -> None:
+@click.option(
+    "--format",
+    "format_for",
+    type=click.Choice(["new-cluster", "any-cluster"]),
+    help="First format the data directory, unless it is formatted. With new-cluster, an empty directory never replaces a lost "
+    "disk in an existing cluster.",
+)
+def run_command(config_file: str | None, settings: Sequence[str], format_for: str | None = None) -> None:
     """Run a node until SIGTERM or SIGINT."""
     try:
         # `run_node` checks the risks again, when it knows the generation of the data directory.
         config = load_config(file=config_file, overrides=parse_settings(settings), generation=FIRST_GENERATION)
     except ConfigError as error:
         refuse("\n".join([str(error), *describe_unknown(os.environ)]))  # a missing setting may be misspelled
+    if format_for:
+        format_directory(
+            config.data_dir,
+            config.cluster_id,
+            config.node_id,
+            voters="",  # the node takes them from its settings
+            users=os.environ.get(FIRST_USERS_VARIABLE, "").split(),
+            ignore_formatted=True,
+            only_new_cluster=format_for == "new-cluster",
+        )
     gc.freeze()  # what the imports have created stays, so no collection needs to search it
     sys.exit(run_node(config))
 

@@ -5,10 +5,13 @@ import gc
 import logging
 import os
 import random
+import shlex
 import signal
 import sys
+import sysconfig
 import time
 from collections.abc import Coroutine
+from importlib.util import cache_from_source
 from typing import Any
 
 from quorumlog.host.clock import SystemClock
@@ -63,9 +66,20 @@ def run_node(config: NodeConfig) -> int:
     set_up_logging(config)
     for warning in describe_unknown(os.environ):
         logger.warning("%s", warning)
+    _warn_without_bytecode()
     tune_malloc()
     allow_enough_open_files()
     return run_loop(_run(config, started))
+
+
+def _warn_without_bytecode() -> None:
+    """Log a warning if the installation has no bytecode, and this process has not stored any either."""
+    if not os.path.exists(cache_from_source(__file__)):
+        packages = os.path.dirname(os.path.dirname(__file__))
+        command = shlex.join([sys.executable, "-m", "compileall", "-q", packages, sysconfig.get_path("purelib")])
+        logger.warning(
+            "each start compiles all modules, because the installation has no bytecode. As its owner, run: %s", command
+        )
 
 
 async def _run(config: NodeConfig, started: float) -> int:

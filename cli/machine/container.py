@@ -11,7 +11,6 @@ import os
 import re
 import secrets
 import socket
-import subprocess
 import sys
 from collections.abc import Mapping
 from pathlib import Path
@@ -23,7 +22,7 @@ from quorumlog.cli.console import PORT as CONSOLE_PORT
 from quorumlog.cli.stopping import StopSignals
 from quorumlog.host.disk import LOCK_NAME
 from quorumlog.host.readiness import unready_reason
-from quorumlog.local.cluster import NODE_COMMAND, START_TIMEOUT_S, STOP_TIMEOUT_S
+from quorumlog.local.cluster import NODE_COMMAND, STOP_TIMEOUT_S
 from quorumlog.local.containers import LISTENER, listener_settings
 from quorumlog.local.development import BASE_PORT
 from quorumlog.local.layout import ALL_INTERFACES, DEFAULT_BASE_PORT, HOST, HTTP_PORT_OFFSET, PEER_PORT_OFFSET
@@ -48,10 +47,6 @@ def main() -> None:
         click.echo(warning, err=True)
     variables = {"QUORUMLOG_AUTHORIZATION": "none", **os.environ}  # it starts also after a test has created users or ACLs
     variables |= {f"QUORUMLOG_{name.upper()}": value for name, value in settings.items()}
-    identity = [f"--data-dir={settings['data_dir']}", f"--cluster-id={settings['cluster_id']}", "--node-id=1", "--voters=1"]
-    formatting = [*NODE_COMMAND, "format", *identity, "--ignore-formatted"]
-    if status := subprocess.call(formatting, env=variables, timeout=START_TIMEOUT_S):
-        sys.exit(status)
 
     servers = Servers(f"{HOST}:{DEFAULT_BASE_PORT}")
     http_port = settings["http_listen"].rpartition(":")[2]
@@ -61,7 +56,7 @@ def main() -> None:
             stack.enter_context(console)
         except AdminError as error:
             raise click.ClickException(f"the console did not start: {error}") from error
-        node = spawn([*NODE_COMMAND, "run"], None, variables, die_with_parent=True)
+        node = spawn([*NODE_COMMAND, "run", "--format", "any-cluster"], None, variables, die_with_parent=True)
         stack.callback(node.wait, STOP_TIMEOUT_S)
         stack.callback(node.terminate)
         is_announced = False

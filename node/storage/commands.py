@@ -1,6 +1,6 @@
 """The commands that prepare or repair the storage of a stopped node: format, voters.
 
-Each test with a local cluster waits for `format`, so packages that it does not always need are imported inside functions.
+A start may wait for `format`, so packages that it does not always need are imported inside functions.
 """
 
 import os
@@ -17,6 +17,7 @@ from quorumlog.wire.wording import join_limited
 
 from .opening import open_storage, refuse
 
+FIRST_USERS_VARIABLE = "QUORUMLOG_ADD_SCRAM"
 CONFIG = "quorumlog.config"  # the key in click's `Context.meta` of the settings that --config has read
 
 
@@ -56,7 +57,7 @@ config_option = click.option(
     "--add-scram",
     "users",
     multiple=True,
-    envvar="QUORUMLOG_ADD_SCRAM",
+    envvar=FIRST_USERS_VARIABLE,
     metavar="MECHANISM=[name=N,password=P]",
     help="A first user of a new cluster; the same for all voters. Repeatable. passwordfile=FILE and passwordenv=VARIABLE keep "
     "the password off the command line.",
@@ -81,6 +82,22 @@ def format_command(
     A voter with a replaced disk counts toward the quorum after it has copied the metadata log and the other voters have admitted
     it. For that, a majority of the other voters must be up.
     """
+    format_directory(
+        data_dir, cluster_id, node_id, voters, users, ignore_formatted=ignore_formatted, only_new_cluster=only_new_cluster
+    )
+
+
+def format_directory(
+    data_dir: str,
+    cluster_id: str,
+    node_id: int,
+    voters: str,
+    users: Sequence[str],
+    *,
+    ignore_formatted: bool,
+    only_new_cluster: bool,
+) -> None:
+    """Format a data directory as the command `format` does. Print the result, or exit with the error."""
     try:
         with open_storage(data_dir, create=True) as (_, store):
             click.echo(_format(store, data_dir, cluster_id, node_id, voters, users, ignore_formatted, only_new_cluster))

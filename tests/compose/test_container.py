@@ -23,19 +23,21 @@ from quorumlog.node.config import load_config
 from tests.compose.stack import ROOT
 
 FAKE = f"""#!{sys.executable} -S
-# In the place of python: takes `-m quorumlog.node format ...` and `-m quorumlog.node run`.
+# In the place of python. Like a node, it handles signals only after it has formatted.
 import os, signal, sys
-step = sys.argv[3]
-if step == "run":
-    signal.signal(signal.SIGTERM, lambda *_: os._exit(0))
-print(step, *[word for word in sys.argv if word == "--only-new-cluster"], flush=True)
-if os.environ["WAITS_IN"] == step:
+assert sys.argv[1:5] == ["-m", "quorumlog.node", "run", "--format"]
+print("format", sys.argv[5], flush=True)
+if os.environ["WAITS_IN"] == "format":
     signal.pause()
-sys.exit(int(os.environ["STATUS"]) if step == "run" else 0)
+signal.signal(signal.SIGTERM, lambda *_: os._exit(0))
+print("run", flush=True)
+if os.environ["WAITS_IN"] == "run":
+    signal.pause()
+sys.exit(int(os.environ["STATUS"]))
 """
 
 
-FORMAT = "format --only-new-cluster"
+FORMAT = "format new-cluster"
 
 
 @contextmanager
@@ -73,7 +75,7 @@ def test_it_formats_and_runs_and_ends_as_the_node_ends(tmp_path: Path, status: i
 def test_an_empty_volume_joins_an_old_cluster_only_when_told_to(tmp_path: Path) -> None:
     """By default the directory is formatted for a new cluster."""
     with container(tmp_path, replaced_disk="yes") as process:
-        assert next_step(process) == "format"
+        assert next_step(process) == "format any-cluster"
 
 
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])

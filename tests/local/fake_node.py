@@ -26,6 +26,7 @@ def main() -> int:
     runner = commands.add_parser("run")
     runner.add_argument("--config", required=True)
     runner.add_argument("--set", action="append", default=[])
+    runner.add_argument("--format")
     restorer = commands.add_parser("restore")
     for option in ("--from", "--config", "--nodes"):
         restorer.add_argument(option)
@@ -42,7 +43,7 @@ def _restore(arguments: argparse.Namespace) -> int:
 
 def _format(arguments: argparse.Namespace) -> int:
     meta = Path(arguments.data_dir) / "meta.json"
-    identity = {"cluster_id": arguments.cluster_id, "node_id": arguments.node_id}
+    identity = {"cluster_id": arguments.cluster_id, "node_id": str(arguments.node_id)}
     if meta.exists() and json.loads(meta.read_text()) != identity:
         print(f"{meta.parent} is formatted for another node", file=sys.stderr)
         return 1
@@ -53,6 +54,8 @@ def _format(arguments: argparse.Namespace) -> int:
 
 def _run(arguments: argparse.Namespace) -> int:
     config = tomllib.loads(Path(arguments.config).read_text()) | dict(pair.split("=", 1) for pair in arguments.set)
+    if arguments.format and (status := _format(argparse.Namespace(**config))):
+        return status
     print(f"fake node {config['node_id']} starts with {sorted(config)}", flush=True)
     if "fake_exit" in config:
         print("fake node fails as told", flush=True)

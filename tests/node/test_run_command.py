@@ -1,0 +1,53 @@
+"""Tests of what `quorumlog node` does before the node runs."""
+
+import sys
+
+import pytest
+from click.testing import CliRunner
+
+from quorumlog.node import commands, process
+from quorumlog.node.storage.opening import open_storage
+from quorumlog.raft.identity import read_identity
+
+
+@pytest.fixture
+def start(tmp_path, monkeypatch):
+    """A function that runs the command with some options, up to the start of the node itself."""
+    monkeypatch.setattr(commands, "run_node", lambda config: 0)
+    settings = ["node_id=1", "cluster_id=c", f"data_dir={tmp_path}/data", "voters=1@127.0.0.1:9"]
+    settings += [f"{name}_listen=127.0.0.1:0" for name in ("kafka", "peer", "http")]
+    return lambda *options: CliRunner().invoke(commands.run_command, [*(f"--set={setting}" for setting in settings), *options])
+
+
+def identity_in(directory):
+    with open_storage(str(directory / "data")) as (_, store):
+        return read_identity(store)
+
+
+def test_a_node_formats_only_on_request_and_only_once(start, tmp_path):
+    assert start().exit_code == 0 and not (tmp_path / "data").exists()
+    assert start("--format=new-cluster").exit_code == 0
+    first = identity_in(tmp_path)
+    assert start("--format=any-cluster").exit_code == 0
+    second = identity_in(tmp_path)
+    assert (first.only_new_cluster, second.only_new_cluster, second.storage_id) == (True, False, first.storage_id)
+
+
+def test_the_directory_of_another_cluster_is_not_formatted_again(start, tmp_path):
+    start("--format=new-cluster")
+    refused = start("--format=any-cluster", "--set=cluster_id=other")
+    assert refused.exit_code == 1 and "formatted already" in refused.output
+    assert identity_in(tmp_path).cluster_id == "c"
+
+
+def test_the_first_users_come_from_the_environment(start, monkeypatch):
+    saved = []
+    monkeypatch.setattr("quorumlog.node.controller.first_users.save_first_users", lambda store, users: saved.extend(users))
+    monkeypatch.setenv("QUORUMLOG_ADD_SCRAM", "SCRAM-SHA-256=[name=a,password=secret] SCRAM-SHA-256=[name=b,password=secret]")
+    assert start("--format=new-cluster").exit_code == 0 and len(saved) == 2
+
+
+def test_an_installation_without_bytecode_gets_the_command_that_compiles_it(tmp_path, monkeypatch, caplog):
+    monkeypatch.setattr(sys, "pycache_prefix", str(tmp_path))
+    process._warn_without_bytecode()
+    assert "-m compileall" in caplog.text
