@@ -9,12 +9,23 @@ from click.testing import CliRunner
 
 from quorumlog.local.processes import wait_gone
 from tools.jobs import __main__ as command
-from tools.jobs import catalogue, needs
+from tools.jobs import catalogue, needs, passes
 from tools.jobs.catalogue import LONG_SUITES, ROOT, read_jobs
 
 
 @pytest.fixture
-def run(tmp_path, monkeypatch):
+def clone(tmp_path, monkeypatch):
+    """A small git repository whose files are the inputs of the jobs."""
+    directory = tmp_path / "clone"
+    subprocess.run(["git", "init", "--quiet", directory], check=True, timeout=60)
+    (directory / "code.py").touch()
+    monkeypatch.setattr(passes, "ROOT", directory)
+    monkeypatch.setattr(passes, "distributions", list)
+    return directory
+
+
+@pytest.fixture
+def run(tmp_path, monkeypatch, clone):
     """`run(text, "ci", "name")` runs the command on this catalogue, and returns its exit status and the results by name."""
     monkeypatch.setattr(catalogue, "CATALOGUE", tmp_path / "jobs.toml")
     monkeypatch.setattr(command, "LOGS", tmp_path)
@@ -78,6 +89,52 @@ def test_what_the_machine_lacks_is_named_and_fails_a_strict_run(run, monkeypatch
     status, results = run(job("needy", "true", needs=["events"], suite=suite), suite)
     assert (status, results["needy"][0]) == expected
     assert results["needy"][1] == "the machine lacks real order lines: QUORUMLOG_REAL_EVENTS names no file"
+
+
+def outcomes(run, jobs, *words):
+    return [outcome for outcome, _ in run(jobs, *words)[1].values()]
+
+
+def test_resume_skips_only_the_jobs_that_have_passed_and_says_so(run, tmp_path):
+    jobs = job("good", f"echo ran >> {tmp_path}/runs") + job("bad", f"test -e {tmp_path}/fixed")
+    assert outcomes(run, jobs, "nightly") == outcomes(run, jobs, "nightly") == ["passed", "FAILED"]
+    (tmp_path / "fixed").touch()
+    status, results = run(jobs, "nightly", "--resume")
+    assert (status, results["good"][0], results["bad"][0]) == (0, "skipped", "passed")
+    assert "passed with the same inputs" in results["good"][1]
+    assert (tmp_path / "runs").read_text() == "ran\nran\n"
+    (tmp_path / "fixed").unlink()
+    run(jobs, "nightly")
+    assert outcomes(run, jobs, "nightly", "--resume") == ["skipped", "FAILED"]
+
+
+def test_a_corrected_page_repeats_only_the_jobs_that_read_pages(run, clone):
+    jobs = job("pages", "true") + job("seeds", "true") + "ignores = ['pages']\n"
+    run(jobs, "nightly")
+    (clone / "README.md").write_text("corrected")
+    assert outcomes(run, jobs, "nightly", "--resume") == ["passed", "skipped"]
+    (clone / "code.py").write_text("changed")
+    assert outcomes(run, jobs, "nightly", "--resume") == ["passed", "passed"]
+
+
+@pytest.mark.parametrize("variable", ["CI", "PYTEST_ADDOPTS"])
+def test_resume_skips_nothing_in_ci_or_with_other_options(run, monkeypatch, variable):
+    run(job("good", "true"), "nightly")
+    monkeypatch.setenv(variable, "true")
+    assert outcomes(run, job("good", "true"), "nightly", "--resume") == ["passed"]
+
+
+def test_a_pass_is_not_remembered_if_a_need_was_lacking_or_a_file_was_edited(run, clone, monkeypatch):
+    monkeypatch.delenv("QUORUMLOG_REAL_EVENTS", raising=False)
+    jobs = job("needy", "true", needs=["events"], suite="ci") + job("edited", f"echo x > {clone}/code.py", suite="ci")
+    run(jobs, "ci")
+    (clone / "code.py").write_text("")
+    assert outcomes(run, jobs, "ci", "--resume") == ["passed", "passed"]
+
+
+def test_jobs_ignore_only_known_groups_of_files():
+    jobs = [job for suite in ("ci", *LONG_SUITES) for job in read_jobs(suite).values()]
+    assert {group for job in jobs for group in job.ignores} == set(passes.IGNORABLE)
 
 
 def test_a_user_without_root_learns_which_packages_to_install(monkeypatch):

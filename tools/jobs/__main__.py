@@ -13,6 +13,7 @@ from pathlib import Path
 import click
 
 from tools.jobs.catalogue import LONG_SUITES, ROOT, Job, read_jobs
+from tools.jobs.passes import Passes, digest_inputs
 from tools.jobs.running import Outcome, Result, run_job
 
 LOGS = ROOT / "build" / "jobs"
@@ -24,9 +25,10 @@ LINE_END = 150  # characters that are shown of each end of a long line
 @click.argument("suite", type=click.Choice(["ci", *LONG_SUITES]))
 @click.argument("names", nargs=-1)
 @click.option("--list", "only_list", is_flag=True, help="Name the jobs, and run none.")
+@click.option("--resume", is_flag=True, help="Skip each job that has passed with the same inputs. CI=true overrides it.")
 @click.option("--minutes", type=click.FloatRange(min=0), help="The time limit for all jobs together.")
 @click.option("--output", type=click.Choice(["table", "json"]), default="table")
-def main(suite: str, names: Sequence[str], only_list: bool, minutes: float | None, output: str) -> None:
+def main(suite: str, names: Sequence[str], only_list: bool, resume: bool, minutes: float | None, output: str) -> None:
     """Run the jobs with these NAMES, or all jobs of the suite. The exit status is 0 if each of them passed."""
     jobs = _chosen(suite, [name for word in names for name in word.split(",")])
     if only_list:
@@ -35,13 +37,18 @@ def main(suite: str, names: Sequence[str], only_list: bool, minutes: float | Non
         return
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     deadline = time.monotonic() + (math.inf if minutes is None else 60 * minutes)
-    is_strict = suite in LONG_SUITES or os.environ.get("CI") == "true"
+    is_ci = os.environ.get("CI") == "true"
+    is_strict = suite in LONG_SUITES or is_ci
+    if resume and is_ci:
+        click.echo("--resume has no effect: with CI=true, every job runs", err=True)
     results: list[Result] = []
     try:
         for number, job in enumerate(jobs, 1):
             click.echo(f"\n=== {job.name} ({number} of {len(jobs)}): {job.about}", err=True)
-            results.append(run_job(job, logs=LOGS / suite, is_strict=is_strict, seconds_left=deadline - time.monotonic()))
-            click.echo(f"=== {job.name}: {results[-1].outcome} after {results[-1].seconds} s", err=True)
+            result = _run_or_skip(job, suite, may_skip=resume and not is_ci, is_strict=is_strict, deadline=deadline)
+            results.append(result)
+            ending = f"({result.detail})" if result.outcome is Outcome.PASSED_BEFORE else f"after {result.seconds} s"
+            click.echo(f"=== {job.name}: {result.outcome} {ending}", err=True)
     except KeyboardInterrupt:
         results += [Result(job.name, Outcome.NOT_RUN, 0, "interrupted") for job in jobs[len(results) :]]
     for result in results:
@@ -50,7 +57,22 @@ def main(suite: str, names: Sequence[str], only_list: bool, minutes: float | Non
     click.echo(f"\n=== {_clock(sum(result.seconds for result in results))} in all; the output is in {LOGS / suite}", err=True)
     rows = [(result.job, result.outcome, _clock(result.seconds), result.detail) for result in results]
     _print(results, rows, ("job", "result", "time", ""), output)
-    sys.exit(any(result.outcome is not Outcome.PASSED for result in results))
+    sys.exit(any(result.outcome not in (Outcome.PASSED, Outcome.PASSED_BEFORE) for result in results))
+
+
+def _run_or_skip(job: Job, suite: str, *, may_skip: bool, is_strict: bool, deadline: float) -> Result:
+    """Run a job and remember whether it has passed. With `may_skip`, skip it if it has passed with the same inputs."""
+    passes = Passes(LOGS / "passed" / ("long" if suite in LONG_SUITES else suite))
+    digest = digest_inputs(job)
+    passed_at = passes.time_of(job, digest)
+    if may_skip and passed_at:
+        return Result(job.name, Outcome.PASSED_BEFORE, 0, f"it passed with the same inputs on {passed_at:%Y-%m-%d at %H:%M}")
+    passes.forget(job)
+    result = run_job(job, logs=LOGS / suite, is_strict=is_strict, seconds_left=deadline - time.monotonic())
+    is_complete = result.outcome is Outcome.PASSED and not result.detail  # the detail names what the machine lacks
+    if is_complete and digest and digest == digest_inputs(job):  # a file may have been edited meanwhile
+        passes.add(job, digest)
+    return result
 
 
 def _chosen(suite: str, names: Sequence[str]) -> list[Job]:

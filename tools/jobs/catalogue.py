@@ -18,6 +18,7 @@ class Job:
     minutes: float
     needs: Sequence[str] = ()
     folders: Sequence[str] = ()
+    ignores: Sequence[str] = ()
 
 
 def read_jobs(*suites: str) -> dict[str, Job]:

@@ -22,6 +22,7 @@ GRACE_S = 30.0  # for a job that is interrupted, to remove its mounts, networks 
 
 class Outcome(StrEnum):
     PASSED = "passed"
+    PASSED_BEFORE = "skipped"
     FAILED = "FAILED"
     TIMED_OUT = "TIMED OUT"
     NOT_RUN = "NOT RUN"
@@ -36,7 +37,10 @@ class Result:
 
 
 def run_job(job: Job, *, logs: Path, is_strict: bool, seconds_left: float) -> Result:
-    """If the machine lacks a need, a strict job is not run. Any other job runs, and its tests skip what they cannot check."""
+    """Install what a job needs, run it, and return its result.
+
+    If the machine lacks a need, a strict job is not run. Any other job runs, and its tests skip what they cannot check.
+    """
     started = time.monotonic()
     if seconds_left <= 0:
         return Result(job.name, Outcome.NOT_RUN, 0, "the time for all jobs is over")
