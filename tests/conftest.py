@@ -9,8 +9,9 @@ import pytest
 from hypothesis import HealthCheck, settings
 
 from tests import sorting
-from tests.support import machine
+from tests.support import forked_nodes, machine, sharding
 
+QUICK_WORKERS = 5  # more than two cores would need, because tests also wait for clients and timers
 GC_THRESHOLDS = (20_000, 5, 20)  # with Python's own, a sixth of the time for collecting the tests goes into searching for cycles
 
 # How long an example takes says something of the machine only, and machines are busy.
@@ -18,13 +19,32 @@ settings.register_profile("quorumlog", deadline=None, suppress_health_check=[Hea
 settings.register_profile("quick", settings.get_profile("quorumlog"), max_examples=sorting.QUICK_EXAMPLES)
 
 
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption("--no-forked-nodes", action="store_true", help="Start each node process in a new interpreter.")
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_cmdline_main(config: pytest.Config) -> None:
+    """Make `pytest` without paths run the quick tests, on several workers unless an option needs a single process."""
+    os.environ.setdefault("PYTHONHASHSEED", "0")  # for the workers: what a seed of the simulator does depends on it
+    option = config.option
+    if config.args_source is not config.ArgsSource.TESTPATHS:
+        return
+    option.markexpr = option.markexpr or "quick"
+    if option.markexpr != "quick" or hasattr(config, "workerinput") or getattr(option, "dist", None) != "no":
+        return
+    is_debugged = option.usepdb or option.capture == "no" or getattr(option, "lf", False)
+    if not (is_debugged or option.collectonly or option.numprocesses == 0):
+        sharding.start_workers(config, option.numprocesses or QUICK_WORKERS)
+
+
 def pytest_configure(config: pytest.Config) -> None:
     gc.set_threshold(*GC_THRESHOLDS)
     hide_development_cluster(config)
     settings.load_profile("quick" if config.option.markexpr == "quick" else "quorumlog")
     config.pluginmanager.register(sorting)
-    if hasattr(config, "workerinput") and os.name == "posix":
-        config.pluginmanager.import_plugin("tests.collecting")
+    config.pluginmanager.register(sharding)
+    config.pluginmanager.register(forked_nodes)
 
 
 def hide_development_cluster(config: pytest.Config) -> None:

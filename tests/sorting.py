@@ -15,7 +15,7 @@ from collections.abc import Container, Iterable, Iterator
 import pytest
 from hypothesis import is_hypothesis_test, settings
 
-from tests.support import machine
+from tests.support import machine, sharding
 
 NEEDS_OF_FIXTURES = {"browser": "chromium", "mariadb": "mariadb", "postgres": "postgres", "real_events": "events"}
 # If a test has several of these marks, the first one is the reason why `make test` leaves it out.
@@ -81,9 +81,11 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
 
 @pytest.hookimpl(optionalhook=True)
 def pytest_testnodedown(node) -> None:
-    """With pytest-xdist only the workers collect."""
-    if counts := getattr(node, "workeroutput", {}).get("left_out"):
-        node.config.stash[LEFT_OUT] = counts
+    """Take the numbers of tests that were left out from a worker of pytest-xdist, because only the workers collect."""
+    counts = Counter(getattr(node, "workeroutput", {}).get("left_out"))
+    if sharding.is_shard(node.workerinput):
+        counts.update(node.config.stash.get(LEFT_OUT, {}))
+    node.config.stash[LEFT_OUT] = counts
 
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter, config: pytest.Config) -> None:

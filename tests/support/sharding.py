@@ -1,0 +1,54 @@
+"""Divides the test files among the workers of pytest-xdist, so that each file is imported only once.
+
+In its usual modes, every worker of xdist imports all tests. With `--dist each`, a worker runs whatever it has collected, so it
+only has to ignore the files of the other workers. A checksum of its path assigns a file, which mixes the folders.
+"""
+
+import zlib
+from pathlib import Path
+
+import pytest
+
+
+def start_workers(config: pytest.Config, count: int) -> None:
+    """Set the options with which xdist starts `count` workers that divide the test files."""
+    config.option.numprocesses = count
+    config.option.dist = "each"
+    config.option.maxworkerrestart = "0"  # a replacement would own no files; a crash fails the run
+    config.pluginmanager.register(Controller())
+
+
+def is_shard(workerinput: dict) -> bool:
+    """Return whether the worker of xdist with this input collects only a part of the test files."""
+    return workerinput.get("is_shard", False)
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    if is_shard(getattr(config, "workerinput", {})):
+        config.pluginmanager.register(OwnFiles())
+
+
+class OwnFiles:
+    """A plugin for a worker, which ignores the test files of the other workers."""
+
+    def pytest_ignore_collect(self, collection_path: Path, config: pytest.Config) -> bool | None:
+        path = collection_path.relative_to(config.rootpath).as_posix()
+        owner = f"gw{zlib.crc32(path.encode()) % config.workerinput['workercount']}"
+        return None if collection_path.is_dir() or owner == config.workerinput["workerid"] else True
+
+
+class Controller:
+    """A plugin for xdist's controller, which marks the workers as shards and adds up their tests."""
+
+    def pytest_configure_node(self, node) -> None:
+        node.workerinput["is_shard"] = True
+
+    def pytest_sessionstart(self, session: pytest.Session) -> None:
+        self._session = session
+        self._count = 0
+
+    def pytest_xdist_node_collection_finished(self, ids: list[str]) -> None:
+        self._count += len(ids)
+
+    def pytest_runtest_logstart(self) -> None:
+        self._session.testscollected = self._count  # xdist has set the number of the last worker

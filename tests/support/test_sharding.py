@@ -1,0 +1,40 @@
+"""Tests that the workers of `make test` together run each test once, and hide no failure."""
+
+import os
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+CONFTEST = """
+import pytest
+from tests.support.sharding import pytest_configure, start_workers
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_cmdline_main(config):
+    if not hasattr(config, "workerinput"):
+        start_workers(config, 2)
+"""
+COUNTED = "print({0}, file=open('imports', 'a'), flush=True)\ndef test(): pass"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("last_file", "status", "summary"),
+    [("", 0, "8 passed"), ("import missing", 1, "1 error"), ("import os\ndef test(): os._exit(0)", 1, "1 failed")],
+)
+def test_each_file_is_imported_once_and_a_broken_one_fails_the_run(tmp_path, last_file, status, summary):
+    (tmp_path / "conftest.py").write_text(CONFTEST)
+    (tmp_path / "test_last.py").write_text(last_file)
+    for number in range(8):
+        (tmp_path / f"test_{number}.py").write_text(COUNTED.format(number))
+    environment = os.environ | {
+        "PYTHONPATH": str(Path(__file__).parents[2]),
+        "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1",
+        "PYTEST_ADDOPTS": "",
+    }
+    command = [sys.executable, "-m", "pytest", "-p", "xdist.plugin"]
+    done = subprocess.run(command, cwd=tmp_path, env=environment, capture_output=True, text=True, timeout=100, check=False)
+    assert done.returncode == status and summary in done.stdout, done.stdout + done.stderr
+    assert sorted((tmp_path / "imports").read_text().split()) == list("01234567")
