@@ -1,13 +1,14 @@
 # Every target sets up .venv first when there is none, or when pyproject.toml or constraints.txt changed.
-PYTHON ?= python3
+# PYTHON=/path/to/python3.12 chooses the interpreter of a new .venv.
 BIN := .venv/bin
 INSTALLED := .venv/.installed
 INSTALL := PYTHON="$(PYTHON)" tools/install.sh
+# uv compiles no bytecode, and pip none for an editable package. This import writes it for all modules that a node needs.
+COMPILE := $(BIN)/python -c 'import quorumlog.cli.main, quorumlog.node.commands'
 # Generated code needs a protobuf at least as new as its generator. This one is of 4.25, the lower bound in pyproject.toml.
 # It has no wheel from Python 3.13 on, so `make proto` needs an earlier Python.
 OLDEST_PROTOC := grpcio-tools==1.62.3
-# A worker takes the next file when it is free. Tests also wait for clients and timers, so they get more workers than two
-# cores would need: six for the quick ones, and three for the others, which start up to five nodes each.
+# A worker takes the next file when it is free. Tests also wait for clients and timers, so there are more workers than cores.
 BY_FILE := --dist loadfile --no-loadscope-reorder
 
 # Tests start thousands of nodes. Without cached bytecode, each of them would compile all modules again.
@@ -16,73 +17,74 @@ unexport PYTHONDONTWRITEBYTECODE
 .DEFAULT_GOAL := help
 # Several targets install into the same .venv.
 .NOTPARALLEL:
-.PHONY: help demo shop test test-rest test-all coverage verify fix proto bench figures picture chaos attacks sim clients dead-machine reactions streams foreign-suites kafka-suite million nightly weekly compose-test docs tutorials pages wheels lowest release clean
-
-help: ## say what can be made
-	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/make \1	\2/p' Makefile | expand -t 20
-
-demo: .venv/.product ## three nodes, a stream of orders, kill -9 in the middle, nothing lost; EVENTS=path.csv.gz streams a file
-	$(BIN)/quorumlog demo $(if $(EVENTS),--events "$(EVENTS)")
-
-shop: $(INSTALLED) ## a shop on PostgreSQL and its services: outbox, change capture, schemas, a rewind; ARGS="--orders 5000"
-	$(BIN)/python -m examples.shop $(ARGS)
+.PHONY: help demo shop test test-changed test-rest test-all coverage verify fix proto bench figures picture chaos attacks sim clients dead-machine reactions streams foreign-suites kafka-suite million nightly weekly compose-test docs tutorials pages wheels lowest release clean
 
 # What a seed of the simulator does depends on it.
-test test-rest test-all coverage: export PYTHONHASHSEED := 0
+test test-changed test-rest test-all coverage: export PYTHONHASHSEED := 0
 
-test: $(INSTALLED) ## run the tests that need only Python, in a few minutes; ARGS="-k name" chooses
-	$(BIN)/python -m pytest -m quick -n 6 $(BY_FILE) $(ARGS)
+### Every day
 
-test-rest: $(INSTALLED) ## run the tests that need node processes, other programs, root or much time
-	$(BIN)/python -m pytest -m rest -n 3 $(BY_FILE) $(ARGS)
+test-changed: $(INSTALLED) ## run all tests of the folders that you have changed; SINCE=main includes your commits
+	$(BIN)/python -m tools.changed_tests $(if $(SINCE),--since $(SINCE)) $(ARGS)
 
-test-all: $(INSTALLED) ## run all tests; ARGS="-k name" chooses
-	$(BIN)/python -m pytest $(ARGS)
+test: $(INSTALLED) ## run the quick tests of all folders; ARGS="-k name" selects tests
+	$(BIN)/python -m pytest -m quick $(ARGS)
 
-coverage: $(INSTALLED) ## count the product's lines that `make test` and `make test-rest` run; needs Python 3.12 or later
-	$(BIN)/coverage erase
-	$(BIN)/coverage run -m pytest -m "not nightly" -n 2 $(BY_FILE) $(ARGS)
-	$(BIN)/coverage combine --quiet
-	$(BIN)/coverage report --skip-covered
-
-verify: $(INSTALLED) ## judge style, types, import floors and generated code; writes nothing
-	$(BIN)/ruff check --no-cache .
-	$(BIN)/ruff format --check --no-cache .
-	$(BIN)/mypy --cache-dir=/dev/null -p quorumlog -p examples.shop -p tools
-	PYTHONPATH=.typing $(BIN)/lint-imports --no-cache
-	$(BIN)/python -B -m pytest -q -p no:cacheprovider tests/packaging/test_generated.py
-
-fix: $(INSTALLED) ## tidy what can be tidied mechanically
+fix: $(INSTALLED) ## format the code, and apply ruff's fixes
 	$(BIN)/ruff check --fix .
 	$(BIN)/ruff format .
 
-proto: $(INSTALLED) ## generate proto/*_pb2.py and .pyi from proto/*.proto, and wire/messages.txt and its stubs from kio
-	@test -d .venv/protoc || { echo "make: proto needs Python 3.11 or 3.12: make clean proto PYTHON=python3.12" >&2; exit 1; }
-	$(BIN)/python -m tools.kio_tables
-	$(BIN)/python -m tools.message_stubs
-	PYTHONPATH=.venv/protoc $(BIN)/python -m grpc_tools.protoc -Iquorumlog/proto=proto --python_out=.typing proto/*.proto
-	$(BIN)/python -m grpc_tools.protoc -Iquorumlog/proto=proto --pyi_out=.typing proto/*.proto
+verify: $(INSTALLED) ## run ruff, mypy and the import checks, and check the generated code
+	$(BIN)/ruff check
+	$(BIN)/ruff format --check
+	$(BIN)/mypy
+	PYTHONPATH=.typing $(BIN)/lint-imports
+	$(BIN)/python -m pytest -q tests/packaging/test_generated.py
 
-bench: $(INSTALLED) ## measure and print; PEER=kafka or PEER=nats beside that system, ARGS="--only throughput,latency"
-	$(BIN)/python -m tools.bench $(ARGS)
+demo: .venv/.product ## start three nodes, kill one, and check that no record is lost; EVENTS=orders.csv.gz sends a file
+	$(BIN)/quorumlog demo $(if $(EVENTS),--events "$(EVENTS)")
 
-figures: $(INSTALLED) ## measure beside Kafka for about 80 minutes, and publish; ARGS="--only ordinary" is a part, ARGS=--quick a smoke run
-	$(BIN)/python -m tools.bench figures $(ARGS)
+### More tests
 
-picture: $(INSTALLED) ## make the manual's pictures: the demo's output, and the console (needs Chromium)
-	$(BIN)/python -m tools.picture
-	$(BIN)/python -m tools.console_picture
+test-rest: $(INSTALLED) ## run the tests that need node processes, other programs, root or much time
+	$(BIN)/python -m pytest -m rest -n 4 $(BY_FILE) $(ARGS)
 
-chaos: $(INSTALLED) ## a cluster under drawn faults, its promises checked; MINUTES=5 SEED=7 TARGET=compose
+test-all: $(INSTALLED) ## run all tests in one process, also those of the long jobs; ARGS="-k name" selects tests
+	$(BIN)/python -m pytest -m "quick or rest or nightly" $(ARGS)
+
+coverage: $(INSTALLED) ## measure the line coverage of `make test` and `make test-rest`; needs Python 3.12 or later
+	$(BIN)/coverage erase
+	$(BIN)/coverage run -m pytest -m "not nightly" --no-forked-nodes -n 2 $(BY_FILE) $(ARGS)
+	$(BIN)/coverage combine --quiet
+	$(BIN)/coverage report --skip-covered
+
+nightly: $(INSTALLED) ## run the core long jobs; JOB=chaos,seeds selects, ARGS=--list lists, ARGS=--resume skips those that passed
+	@$(BIN)/python -m tools.jobs nightly $(JOB) $(ARGS)
+
+weekly: $(INSTALLED) ## run the other long jobs; JOB and ARGS as for nightly
+	@$(BIN)/python -m tools.jobs weekly $(JOB) $(ARGS)
+
+### Faults
+
+sim: $(INSTALLED) ## simulate clusters with random faults on virtual time; SEEDS=5000 or SEEDS=10..20, ARGS="--workload groups"
+	$(BIN)/python -m tests.sim --seeds $(if $(findstring ..,$(SEEDS)),$(SEEDS),1..$(or $(SEEDS),500)) $(ARGS)
+
+chaos: $(INSTALLED) ## inject random faults into a real cluster, and check its guarantees; MINUTES=5 SEED=7 TARGET=compose
 	$(BIN)/python -m tests.chaos $(if $(MINUTES),--minutes $(MINUTES)) $(if $(SEED),--seed $(SEED)) $(if $(TARGET),--target $(TARGET)) $(ARGS)
+
+compose-test: $(INSTALLED) ## build the image, start three containers, kill the leader, and check that no record is lost
+	$(BIN)/python -m tests.compose $(ARGS)
 
 attacks: $(INSTALLED) ## attack a secured node while other clients use it; ARGS="--only tokens,slow --count 500"
 	$(BIN)/python -m tests.attacks $(ARGS)
 
-sim: $(INSTALLED) ## whole clusters on virtual time, faults drawn from SEEDS=5000 seeds (or A..B); ARGS="--workload groups"
-	$(BIN)/python -m tests.sim --seeds $(if $(findstring ..,$(SEEDS)),$(SEEDS),1..$(or $(SEEDS),500)) $(ARGS)
+million: $(INSTALLED) ## send a million rows through change capture and the outbox during kills, and compare with Debezium
+	$(BIN)/python -m tests.streams --engine cdc,outbox --rows 1000000
+	$(BIN)/python -m tests.streams.pipelines.measure
 
-clients: $(INSTALLED) ## what other programs that speak Kafka can do here; ONLY=java,kcat chooses, ARGS=--write writes docs/compatibility.md
+### Other Kafka programs
+
+clients: $(INSTALLED) ## test other Kafka clients; ONLY=java,kcat selects, ARGS=--write updates docs/compatibility.md
 	$(BIN)/python -m tests.clients $(if $(ONLY),--only $(ONLY)) $(ARGS)
 
 dead-machine: $(INSTALLED) ## try each client against a machine that dies silently; needs root; ARGS="--only java --hints on"
@@ -91,7 +93,7 @@ dead-machine: $(INSTALLED) ## try each client against a machine that dies silent
 reactions: $(INSTALLED) ## inject errors into each Kafka API, and check what real clients do; ARGS="Produce Fetch" chooses
 	$(BIN)/python -m tests.testing.reactions $(ARGS)
 
-streams: $(INSTALLED) ## stream engines and Kafka's copier work while nodes are killed; ARGS="--engine flink,spark --minutes 5 --seed 7"
+streams: $(INSTALLED) ## run stream engines and MirrorMaker while nodes are killed; ARGS="--engine flink,spark --minutes 5"
 	$(BIN)/python -m tests.streams $(ARGS)
 
 foreign-suites: $(INSTALLED) ## run the test suites of kafka-python, confluent-kafka and franz-go against quorumlog; ARGS=--list names each test
@@ -100,20 +102,9 @@ foreign-suites: $(INSTALLED) ## run the test suites of kafka-python, confluent-k
 kafka-suite: $(INSTALLED) ## run Apache Kafka's own integration tests against quorumlog; ARGS=CLASS selects, ARGS=--failed repeats
 	$(BIN)/python -m tests.foreign.kafka $(ARGS)
 
-million: $(INSTALLED) ## a million rows through change capture and the outbox while everything is killed; then beside Debezium
-	$(BIN)/python -m tests.streams --engine cdc,outbox --rows 1000000
-	$(BIN)/python -m tests.streams.pipelines.measure
+### Documentation and benchmarks
 
-nightly: $(INSTALLED) ## the core long jobs; JOB=chaos,seeds chooses among all long jobs, ARGS=--list names them
-	@$(BIN)/python -m tools.jobs nightly $(JOB) $(ARGS)
-
-weekly: $(INSTALLED) ## the other long jobs; JOB and ARGS as for nightly
-	@$(BIN)/python -m tools.jobs weekly $(JOB) $(ARGS)
-
-compose-test: $(INSTALLED) ## build the image, run three containers, kill the leader's, lose nothing
-	$(BIN)/python -m tests.compose $(ARGS)
-
-docs: .venv/.docs ## the documentation as a site in build/site; a broken link fails; SERVE=1 serves it
+docs: .venv/.docs ## build the documentation site in build/site, and check its links; SERVE=1 serves it
 	$(BIN)/python -m mkdocs $(if $(SERVE),serve,build)
 
 tutorials: $(INSTALLED) ## follow all tutorials on node processes, also the one that downloads Quix Streams
@@ -123,19 +114,44 @@ tutorials: $(INSTALLED) ## follow all tutorials on node processes, also the one 
 pages: $(INSTALLED) ## run the code blocks of the other pages of docs/, and count those that cannot run; ARGS="--list cdc.md"
 	$(BIN)/python -m tests.docs.pages $(ARGS)
 
-wheels: $(INSTALLED) ## try the last commit's wheel in empty environments; PYTHONS="python3.12 python3.13"
+picture: $(INSTALLED) ## make the manual's pictures: the demo's output, and the console (needs Chromium)
+	$(BIN)/python -m tools.picture
+	$(BIN)/python -m tools.console_picture
+
+shop: $(INSTALLED) ## run the example shop, with PostgreSQL, the outbox, change capture and schemas; ARGS="--orders 5000"
+	$(BIN)/python -m examples.shop $(ARGS)
+
+bench: $(INSTALLED) ## run the benchmarks; PEER=kafka or PEER=nats compares, ARGS="--only throughput,latency" selects
+	$(BIN)/python -m tools.bench $(ARGS)
+
+figures: $(INSTALLED) ## replace the published benchmark figures, in about 80 minutes; ARGS="--only ordinary" or ARGS=--quick
+	$(BIN)/python -m tools.bench figures $(ARGS)
+
+### Building
+
+proto: $(INSTALLED) ## generate proto/*_pb2.py and .pyi from proto/*.proto, and wire/messages.txt and its stubs from kio
+	@test -d .venv/protoc || { echo "make: proto needs Python 3.11 or 3.12: make clean proto PYTHON=python3.12" >&2; exit 1; }
+	$(BIN)/python -m tools.kio_tables
+	$(BIN)/python -m tools.message_stubs
+	PYTHONPATH=.venv/protoc $(BIN)/python -m grpc_tools.protoc -Iquorumlog/proto=proto --python_out=.typing proto/*.proto
+	$(BIN)/python -m grpc_tools.protoc -Iquorumlog/proto=proto --pyi_out=.typing proto/*.proto
+
+wheels: $(INSTALLED) ## install and test the last commit's wheel in empty environments; PYTHONS="python3.12 python3.13"
 	$(BIN)/python -m tests.packaging.wheels $(PYTHONS)
 
 lowest: $(INSTALLED) ## run the README's test and each group of commands with the lowest allowed dependencies
 	$(BIN)/python -m tests.packaging.lowest
 
-release: $(INSTALLED) ## wheel, sdist, SBOM, image, chart and changelog of VERSION=0.6.0; ARGS=--dry-run only checks (docs/development/releases.md)
+release: $(INSTALLED) ## build the wheel, sdist, SBOM, image, chart and changelog of VERSION=0.6.0; ARGS=--dry-run only checks
 	@test -n "$(VERSION)" || { echo "make: name the version: make release VERSION=0.6.0" >&2; exit 2; }
 	$(BIN)/python -m tools.release "$(VERSION)" $(ARGS)
 
-clean: ## remove what make made, .venv included
+clean: ## delete .venv, the caches and all build output
 	rm -rf .venv build dist *.egg-info .mypy_cache .ruff_cache .pytest_cache .hypothesis .import_linter_cache .demo .bench .run
 	find . -name __pycache__ -prune -exec rm -rf {} +
+
+help: ## list these targets
+	@sed -n -e 's/^### \(.*\)/\1:/p' -e 's/^\([a-z-]*\):.*## \(.*\)/  make \1	\2/p' Makefile | expand -t 23
 
 .venv/.docs: $(INSTALLED)
 	@$(INSTALL) -c constraints.txt -e '.[docs]'
@@ -144,9 +160,11 @@ clean: ## remove what make made, .venv included
 # Only what `pip install .` installs, so that the demo starts soon.
 .venv/.product: pyproject.toml constraints.txt
 	@$(INSTALL) -c constraints.txt -e .
+	@$(COMPILE)
 	@touch $@
 
 $(INSTALLED): pyproject.toml constraints.txt
 	@$(INSTALL) -c constraints.txt -e '.[test,dev]'
 	@$(BIN)/python -c 'import sys; sys.exit(sys.version_info < (3, 13))' || $(INSTALL) --no-deps --upgrade --target .venv/protoc $(OLDEST_PROTOC)
+	@$(COMPILE)
 	@touch .venv/.product $@

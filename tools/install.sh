@@ -4,19 +4,30 @@
 # uv needs a tenth of pip's time, so it is installed first if the machine lacks it. uv does not read pip's settings. If these name
 # another index or a proxy, or if uv cannot do the work, pip does it.
 set -eu
-PYTHON=${PYTHON:-python3}
 
 fail() {
   echo "make: $1" >&2
   exit 1
 }
 
+# Prints python3, or the system's build of the same version if python3 is not optimized. pyenv's builds are not, and are slower.
+default_python() {
+  version='import ensurepip, sys, venv; print(sys.version_info[:2])'
+  if ! python3 -c 'import sysconfig; print(sysconfig.get_config_var("CONFIG_ARGS"))' | grep -q enable-optimizations &&
+    [ "$(/usr/bin/python3 -c "$version" 2>/dev/null || echo none)" = "$(python3 -c "$version" 2>/dev/null)" ]; then
+    echo /usr/bin/python3
+  else
+    echo python3
+  fi
+}
+
 if [ ! -x .venv/bin/python ] || [ ! -x .venv/bin/pip ]; then
+  PYTHON=${PYTHON:-$(default_python)}
   "$PYTHON" -c 'import sys; sys.exit(not (3, 11) <= sys.version_info[:2] <= (3, 14))' ||
     fail "$PYTHON must be Python 3.11 to 3.14; name another with make PYTHON=/path/to/python3.11"
   "$PYTHON" -c 'import ensurepip, venv' 2>/dev/null ||
     fail "$PYTHON cannot make virtual environments; on Debian and Ubuntu: apt-get install python3-venv"
-  echo "Creating .venv"
+  echo "Creating .venv with $PYTHON"
   "$PYTHON" -m venv .venv
 fi
 

@@ -1,0 +1,102 @@
+"""Runs the tests of the folders that have changed, also the slow ones. It is `make test-changed`."""
+
+import os
+import subprocess
+import sys
+from collections.abc import Iterable, Sequence
+from pathlib import Path, PurePosixPath
+
+import click
+
+ROOT = Path(__file__).resolve().parents[1]
+TESTS = PurePosixPath("tests")
+WORKERS_MAX = 4
+GIT_TIMEOUT_S = 60
+# The tests of a folder have the same path in tests/, except for these.
+SHORTER_PATHS = {"admin/mirrors": "mirror", "connect/lake": "lake", "web/gateway": "gateway"}
+# Further folders in tests/ that test a folder.
+OTHER_TEST_FOLDERS = {
+    ".": ["packaging"],
+    ".ci": ["tools"],
+    ".github": ["tools"],
+    ".typing": ["packaging"],
+    "clients/celery": ["clients/jobs"],
+    "deploy": ["compose"],
+    "docs": ["packaging"],
+    "examples": ["packaging"],
+    "local/kubernetes": ["deploy"],
+    "node/features/mirror": ["mirror"],
+    "node/features/tiering": ["tiering"],
+    "node/http": ["registry"],
+    "node/recovery": ["tiering"],
+    "package": ["packaging"],
+    "proto": ["packaging"],
+}
+
+
+@click.command(context_settings={"ignore_unknown_options": True})
+@click.option("--since", metavar="COMMIT", help="Compare with this commit. [default: HEAD, or its parent if nothing differs]")
+@click.option("--list", "only_list", is_flag=True, help="Name the test folders, and run nothing.")
+@click.argument("pytest_options", nargs=-1, type=click.UNPROCESSED)
+def main(since: str | None, only_list: bool, pytest_options: Sequence[str]) -> None:
+    """Run all tests of the changed folders, except those of the long jobs."""
+    changed = changed_files(since) if since else changed_files("HEAD") or changed_files("HEAD~")
+    folders = folders_to_test(changed)
+    if not folders:
+        raise click.ClickException(f"no tests belong to the changed files: {', '.join(changed) or 'none'}")
+    click.echo(f"Changed files: {len(changed)}. Their tests: {' '.join(map(str, folders))}")
+    if not only_list:
+        files = [file for folder in folders for file in _test_files(folder)]
+        workers = ["-n", str(min(len(files), WORKERS_MAX)), "--dist", "loadfile"]
+        os.chdir(ROOT)
+        os.execv(sys.executable, [sys.executable, "-m", "pytest", "-m", "not nightly", *workers, *pytest_options, *files])
+
+
+def changed_files(commit: str) -> list[str]:
+    """Return the files that are new, changed or deleted since the present branch has left `commit`, committed or not."""
+    tracked = _git("diff", "-z", "--name-only", "--no-renames", "--merge-base", commit, "--")
+    return tracked + _git("ls-files", "-z", "--others", "--exclude-standard")
+
+
+def folders_to_test(changed: Iterable[str]) -> list[PurePosixPath]:
+    """Return the folders in tests/ that test these files.
+
+    For `node/features/tiering/cache.py`, they are the nearest one with the same path, `tests/node/features/tiering`, and that of
+    its feature, `tests/tiering`. A change of a test or a harness selects its own folder.
+    """
+    candidates: set[PurePosixPath | None] = set()
+    for folder in {PurePosixPath(file).parent for file in changed}:
+        if folder.is_relative_to(TESTS):
+            candidates.add(_nearest_with_tests(folder) or TESTS / "support")
+            continue
+        candidates.add(_nearest_with_tests(_same_path_in_tests(folder)))
+        for parent in (folder, *folder.parents[:-1]):
+            candidates.update(TESTS / name for name in OTHER_TEST_FOLDERS.get(str(parent), ()))
+    return sorted(filter(None, candidates))
+
+
+def _same_path_in_tests(folder: PurePosixPath) -> PurePosixPath:
+    for source, name in SHORTER_PATHS.items():
+        if folder.is_relative_to(source):
+            return TESTS / name / folder.relative_to(source)
+    return TESTS / folder
+
+
+def _nearest_with_tests(folder: PurePosixPath) -> PurePosixPath | None:
+    return next((parent for parent in (folder, *folder.parents) if _test_files(parent) and parent.parts), None)
+
+
+def _test_files(folder: PurePosixPath) -> list[str]:
+    return sorted(str(folder / file.name) for file in (ROOT / folder).glob("test_*.py"))
+
+
+def _git(*arguments: str) -> list[str]:
+    """Run a git command that prints paths with `-z`, and return the paths."""
+    done = subprocess.run(["git", *arguments], cwd=ROOT, capture_output=True, timeout=GIT_TIMEOUT_S, check=False)
+    if done.returncode:
+        raise click.ClickException(f"git cannot list the changed files: {os.fsdecode(done.stderr).strip()}")
+    return os.fsdecode(done.stdout).split("\0")[:-1]
+
+
+if __name__ == "__main__":
+    main()
