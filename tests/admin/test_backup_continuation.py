@@ -10,7 +10,7 @@ from quorumlog.admin.backup.catalogue import Catalogue
 from quorumlog.admin.backup.create import Creation
 from quorumlog.testing import Cluster
 from tests.cluster.barriers import wait_for_markers
-from tests.cluster.raw import eventually
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
 
@@ -58,7 +58,7 @@ def test_records_that_were_replaced_before_a_marker_are_noticed(tmp_path: Path) 
         assert back_up(cluster, tmp_path) == (3, [])
         cluster.stop(1)
         cluster.start(2)
-        eventually(lambda: cluster.leader("orders") == 2)
+        wait_until(lambda: cluster.leader("orders") == 2)
         cluster.start(1)
         commit(cluster, begin(cluster, 5))
         records, [problem] = back_up(cluster, tmp_path)

@@ -22,7 +22,7 @@ from quorumlog.testing import Cluster
 from tests.admin.test_backup_state import send
 from tests.admin.test_restore import ask, values
 from tests.cli.test_backup_files import write
-from tests.cluster.raw import eventually
+from tests.support.waiting import wait_until
 
 SHARD, OUTPUT = TopicPartition("__transaction_state", 0), TopicPartition("output", 0)
 
@@ -136,7 +136,7 @@ def test_busy_services_that_share_partitions_stay_exactly_once(tmp_path):
         send(cluster, "orders", *["order"] * 10_000)
         services = [pool.submit(bill, cluster.bootstrap_servers, name, stop) for name in "ab"]
         try:
-            eventually(lambda: all(admin.groups.offsets(name) for name in "ab"))
+            wait_until(lambda: all(admin.groups.offsets(name) for name in "ab"))
             for _ in range(2):
                 assert "in part" not in ask(cluster, f"backup create {tmp_path}").stderr
         finally:
@@ -256,7 +256,7 @@ def test_a_read_that_outlasts_the_tombstones_ends_with_a_warning(cluster, tmp_pa
 
     def update_price():
         commit(producer, "prices", str(len(copies)))
-        eventually(lambda: values(cluster, "prices").endswith(str(len(copies))))
+        wait_until(lambda: values(cluster, "prices").endswith(str(len(copies))))
 
     def append_slowly(creation, work):
         monkeypatch.setattr(create, "PASS_S", 3600 if work.topic.records else 0)

@@ -18,7 +18,7 @@ from quorumlog.registry.state import SKIPPED_IDS
 from quorumlog.testing import Cluster
 from tests.admin.test_backup_state import send
 from tests.admin.test_restore import ask, registry, values
-from tests.cluster.raw import eventually
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
 
@@ -69,7 +69,7 @@ def test_a_deleted_topic_comes_back_with_its_groups(cluster, admin, tmp_path):
     admin.shares.reset("workers", {ORDERS: 1})
     ask(cluster, f"backup create {tmp_path}")
     cluster.delete_topic("orders")
-    eventually(lambda: not admin.groups.offsets("billing"))
+    wait_until(lambda: not admin.groups.offsets("billing"))
     ask(cluster, f"backup create {tmp_path} --keep-earlier 0s")
     assert listed(tmp_path) == [2] and len(contents(tmp_path / "generations")) == 1
     assert "has no generation 1" in ask(cluster, f"backup restore {tmp_path} --generation 1", status=1).stderr

@@ -28,7 +28,7 @@ from quorumlog.metadata.features.all_state_kinds import state_kinds
 from quorumlog.metadata.features.state_kind import CopyMethod, CopyOutcome
 from quorumlog.testing import Cluster
 from tests.admin.test_restore import ask, values
-from tests.cluster.raw import eventually
+from tests.support.waiting import wait_until
 
 
 @pytest.fixture
@@ -138,7 +138,7 @@ def test_waiting_records_are_a_loss_until_a_run_has_read_them(cluster: Cluster, 
     ask(cluster, f"{create} plain")
     ask(cluster, f"{restore} plain")
     cluster.advance(601)
-    eventually(lambda: values(cluster, "timers"))
+    wait_until(lambda: values(cluster, "timers"))
     with mock.patch.object(TopicWriter, "append", side_effect=KeyboardInterrupt):
         ask(cluster, f"{create} timers", status=1)
     ask(cluster, f"{restore} timers --dry-run", status=1)

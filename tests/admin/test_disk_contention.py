@@ -16,7 +16,7 @@ from quorumlog.host.disk_counters import DiskCounts
 from quorumlog.node.replication.disk_activity import DiskActivity
 from quorumlog.testing import Cluster
 from quorumlog.wire.reports import DiskActivityReport, DiskSample
-from tests.cluster.raw import eventually
+from tests.support.waiting import wait_until
 
 MB = 10**6
 # In each second, beside a writer of 100 MB/s that syncs.
@@ -89,7 +89,7 @@ def test_the_warning_comes_and_goes_and_the_cluster_stays_healthy(monkeypatch):
     monkeypatch.setattr("quorumlog.node.node.DiskActivity", beside_a_writer)
     monkeypatch.setattr("quorumlog.node.replication.disk_activity.INTERVAL_S", 0.01)
     with Cluster(nodes=1) as cluster, Admin(cluster.bootstrap_servers) as admin:
-        (warning,) = eventually(lambda: check_health(admin).warnings)
+        (warning,) = wait_until(lambda: check_health(admin).warnings)
         assert warning.startswith("another program slows the disk sda of node 1")
         result = CliRunner().invoke(quorumlog, f"cluster health --wait 60 --output json -b {cluster.bootstrap_servers}")
         assert result.exit_code == 0
@@ -97,4 +97,4 @@ def test_the_warning_comes_and_goes_and_the_cluster_stays_healthy(monkeypatch):
         assert check_health(admin) == check_health(admin), "--watch prints it once"
 
         sync_s = 0.04
-        eventually(lambda: not check_health(admin).warnings)
+        wait_until(lambda: not check_health(admin).warnings)

@@ -8,7 +8,7 @@ from quorumlog.admin.diagnosis.health import check_health
 from quorumlog.admin.errors import Unavailable
 from quorumlog.testing import Cluster
 from quorumlog.wire import reports
-from tests.cluster.raw import eventually
+from tests.support.waiting import wait_until
 
 
 @pytest.fixture(scope="module")
@@ -22,7 +22,7 @@ def admin(cluster):
     with Admin(cluster.bootstrap_servers) as client:
         yield client
         cluster.heal()
-        eventually(lambda: check_health(client).healthy)
+        wait_until(lambda: check_health(client).healthy)
 
 
 def error_of(cluster, topic, **options):
@@ -46,8 +46,8 @@ def test_a_full_disk(cluster, admin):
 def test_a_tenant_at_its_limit_of_stored_bytes(cluster, admin):
     admin.tenants.create("shop", prefix="shop.", limits={"stored.bytes.max": "1000"})
     cluster.create_topic("shop.orders")
-    eventually(lambda: error_of(cluster, "shop.orders") == "POLICY_VIOLATION")
-    (reason,) = eventually(lambda: check_health(admin).reasons)
+    wait_until(lambda: error_of(cluster, "shop.orders") == "POLICY_VIOLATION")
+    (reason,) = wait_until(lambda: check_health(admin).reasons)
     assert reason.startswith("records of tenant shop are refused") and reason.endswith("stored.bytes.max is 1000")
     cluster.delete_topic("shop.orders")
 
@@ -56,7 +56,7 @@ def test_a_partition_at_its_limit_of_delayed_records(cluster, admin):
     cluster.create_topic("reminders", configs={"quorumlog.delay.enable": "true", "quorumlog.delay.waiting.max": 1})
     assert check_health(admin).healthy
     headers = {"deliver-after-ms": "3600000"}
-    eventually(lambda: error_of(cluster, "reminders", headers=headers) == "POLICY_VIOLATION")
+    wait_until(lambda: error_of(cluster, "reminders", headers=headers) == "POLICY_VIOLATION")
     assert check_health(admin).reasons == [
         "1 partition at quorumlog.delay.waiting.max (delayed records are refused): reminders-0"
     ]

@@ -11,9 +11,9 @@ from quorumlog.admin.records.replay import Replay, to_source
 from quorumlog.testing import Cluster, MemoryObjects
 from quorumlog.wire.lineage import Fork
 from quorumlog.wire.reports import lineage_report
-from tests.clients.stage import eventually
 from tests.mirror.operating import producer_of, run, values
 from tests.support.losing import end_of, fail_over, mirror, promote, restored, send
+from tests.support.waiting import wait_until
 from tests.tiering.shop import QUICK, TIERED
 
 
@@ -96,7 +96,7 @@ def replay(cluster, chosen=slice(None)):
     before, ends = len(values(cluster, "jobs")), {topic: end_of(cluster, topic) for topic in ("jobs", "dlq.jobs")}
     with Admin(cluster.bootstrap_servers) as admin:
         assert Replay(admin, "dlq.jobs").send([*read_letters(admin, "dlq.jobs")][chosen], to_source)
-    eventually(lambda: all(end_of(cluster, topic) > end for topic, end in ends.items()), "the markers", 30)
+    wait_until(lambda: all(end_of(cluster, topic) > end for topic, end in ends.items()), "the markers", timeout_s=30)
     return [value for _, value in values(cluster, "jobs")[before:]]
 
 

@@ -14,7 +14,8 @@ from confluent_kafka.admin import NewTopic
 from quorumlog.wire.errors import ErrorCode
 from quorumlog.wire.records.compression import Compression
 from quorumlog.wire.records.record import Record, build_batch
-from tests.cluster.raw import MEGABYTE, RawConnection, batch, eventually, fetch_body, framed, produce, produce_body, request_frame
+from tests.cluster.raw import MEGABYTE, RawConnection, batch, fetch_body, framed, produce, produce_body, request_frame
+from tests.support.waiting import wait_until
 
 from .attack import Attack, repeated
 from .stage import TIMEOUT_S, AttackedNode, administrator
@@ -34,7 +35,7 @@ def create(stage: AttackedNode, names: Sequence[str]) -> None:
         topics = admin.list_topics(timeout=TIMEOUT_S).topics
         return all(name in topics and topics[name].partitions[0].leader > 0 for name in names)
 
-    eventually(have_leaders)
+    wait_until(have_leaders)
 
 
 # --- clients that never read

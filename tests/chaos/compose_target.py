@@ -22,6 +22,7 @@ from tests.chaos.local_target import CONTROLLER_TIMEOUT_S, KILL_TIMEOUT_S, POLL_
 from tests.chaos.targets import Ability, Disks, Links, TargetError
 from tests.cluster.leaders import metric
 from tests.compose.stack import HOST, NODES, EngineError, Stack, build_image, compose_command
+from tests.support.waiting import wait_until
 
 PROJECT = "quorumlog-chaos"
 TAIL_LINES = 40
@@ -97,14 +98,20 @@ class ComposeTarget:
         self._wait_ready(sorted(self._started), timeout_s)
 
     def active_controller(self) -> int:
-        deadline = time.monotonic() + CONTROLLER_TIMEOUT_S
-        while time.monotonic() < deadline:
+        def active_controllers() -> list[int]:
             for node in sorted(self._started):
                 with contextlib.suppress(OSError, KeyError):
                     if metric(self._stack.http(node), "quorumlog_controller_active") == 1:
-                        return node
-            time.sleep(POLL_S)
-        raise TargetError(f"no node is the active controller within {CONTROLLER_TIMEOUT_S:g} s")
+                        return [node]
+            return []
+
+        return wait_until(
+            active_controllers,
+            "a node is the active controller",
+            timeout_s=CONTROLLER_TIMEOUT_S,
+            pause_s=POLL_S,
+            raises=TargetError,
+        )[0]
 
     # One node
 
@@ -190,11 +197,13 @@ class ComposeTarget:
             time.sleep(POLL_S)
 
     def _wait_gone(self, nodes: Sequence[int]) -> None:
-        deadline = time.monotonic() + KILL_TIMEOUT_S
-        while left := self._running(nodes):
-            if time.monotonic() > deadline:
-                raise TargetError(f"nodes {left} outlive SIGKILL")
-            time.sleep(POLL_S)
+        wait_until(
+            lambda: not self._running(nodes),
+            lambda: f"nodes {self._running(nodes)} end after SIGKILL",
+            timeout_s=KILL_TIMEOUT_S,
+            pause_s=POLL_S,
+            raises=TargetError,
+        )
 
     def _require_running(self) -> None:
         """A node that ended by itself has failed, though the engine may have started it again: that must not pass unseen."""

@@ -23,6 +23,7 @@ from tests.chaos.network import Network, NetworkError
 from tests.chaos.slow.delays import Delays
 from tests.chaos.targets import Ability, TargetError
 from tests.cluster.leaders import metric
+from tests.support.waiting import wait_until
 
 NODES = (1, 2, 3)
 CLUSTER_ID = "chaos"
@@ -137,14 +138,21 @@ class LocalTarget:
         self._wait_ready([node for node in NODES if self.is_running(node)], timeout_s)
 
     def active_controller(self) -> int:
-        deadline = time.monotonic() + CONTROLLER_TIMEOUT_S
-        while time.monotonic() < deadline:
+        def active_controller():
             for node in self._layout.values():
                 with contextlib.suppress(OSError, KeyError):
                     if self.is_running(node.node_id) and metric(node.http, "quorumlog_controller_active") == 1:
-                        return node.node_id
-            time.sleep(POLL_S)
-        raise TargetError(f"no node is the active controller within {CONTROLLER_TIMEOUT_S:g} s")
+                        return node
+            return None
+
+        controller = wait_until(
+            active_controller,
+            "a node is the active controller",
+            timeout_s=CONTROLLER_TIMEOUT_S,
+            pause_s=POLL_S,
+            raises=TargetError,
+        )
+        return controller.node_id
 
     # One node
 

@@ -25,6 +25,7 @@ from tests.chaos.workloads.queues import Queue, queue_counts
 from tests.chaos.workloads.share_clients import Subscription
 from tests.cluster.raw import RawConnection, bugs_in
 from tests.support.events import create_topic
+from tests.support.waiting import wait_until
 
 KEPT = ROOT / ".run" / "queue-soak"
 PARTITIONS, KEYS, MEMBERS_PER_ROUND = 3, 20_000, 2
@@ -127,12 +128,13 @@ class Soak:
     def _node_that_is(self, role: str, subscription: Subscription) -> int:
         if role == "leader":
             return self._cluster.leader(subscription.topic, self._rng.randrange(PARTITIONS))
-        deadline = time.monotonic() + PATIENCE_S
         with RawConnection(subscription.bootstrap.split(",")[0]) as node:
-            while (found := node.ask("find_coordinator", 3, key=subscription.group, key_type=0)).error_code:
-                assert time.monotonic() < deadline, found
-                time.sleep(0.1)
-        return found.node_id
+
+            def coordinator():
+                response = node.ask("find_coordinator", 3, key=subscription.group, key_type=0)
+                return None if response.error_code else response
+
+            return wait_until(coordinator, f"{subscription.group} has a coordinator", timeout_s=PATIENCE_S, pause_s=0.1).node_id
 
     def _start_member(self, subscription: Subscription) -> None:
         arguments = (subscription, self._ledger.new_process(), self._ledger.started, self._rng.getrandbits(64))

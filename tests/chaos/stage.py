@@ -12,6 +12,7 @@ from confluent_kafka.admin import AdminClient
 
 from quorumlog.admin import Admin, AdminError
 from tests.chaos.targets import Target, TargetError
+from tests.support.waiting import wait_until
 
 METADATA_TIMEOUT_S = 3.0  # of one try, which may have met a node that is cut off
 METADATA_TRIES_S = 20.0
@@ -135,11 +136,7 @@ class FaultContext:
 
     def wait_for(self, what: str, is_so: Callable[[], bool], timeout_s: float) -> None:
         """Raises Disorder if it is not so in time."""
-        deadline = time.monotonic() + timeout_s
-        while not is_so():
-            if time.monotonic() > deadline:
-                raise Disorder(f"{what}: not within {timeout_s:g} s")
-            time.sleep(POLL_S)
+        wait_until(is_so, what, timeout_s=timeout_s, pause_s=POLL_S, raises=Disorder)
 
     def has_exited(self, node: int, timeout_s: float = EXIT_TIMEOUT_S) -> bool:
         """Whether the node's process ends by itself in time."""

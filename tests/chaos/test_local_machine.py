@@ -12,7 +12,7 @@ import pytest
 from tests.chaos.disks import LocalDisks
 from tests.chaos.local_target import LocalTarget
 from tests.chaos.network import Network
-from tests.cluster.raw import eventually
+from tests.support.waiting import wait_until
 
 CONNECT = """
 import socket, sys
@@ -42,7 +42,7 @@ def network() -> Iterator[Network]:
     made = Network([1, 2])
     try:
         # The kernel can take a second to put a new link into service.
-        eventually(lambda: {asked(made, 1, 2), asked(made, None, 1), asked(made, None, 2)} == {"reached"})
+        wait_until(lambda: {asked(made, 1, 2), asked(made, None, 1), asked(made, None, 2)} == {"reached"})
         yield made
     finally:
         made.close()

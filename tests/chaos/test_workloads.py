@@ -1,6 +1,5 @@
 """A short run of all workloads on real nodes is clean and complete, and the checker notices what is done to its history."""
 
-import time
 from collections import Counter
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
@@ -14,6 +13,7 @@ from quorumlog.testing import LocalCluster
 from tests.chaos.replicas import compare
 from tests.chaos.workloads import GROUPS, Counts, Running, start
 from tests.chaos.workloads.queues import queue_counts
+from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
 
@@ -72,21 +72,14 @@ def run(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Run]:
     with LocalCluster(nodes=3) as cluster:
         with Watched(path) as history:
             running = start(cluster.bootstrap_servers, history=history, seed=1, partitions=PARTITIONS, records_per_s=2_000)
-            wait_for(lambda: len(history.acknowledged) == sum(PROCESSES.values()))
-            wait_for(lambda: len(history.committed) >= TRANSACTIONS and history.shapes >= SHAPES)
+            wait_until(lambda: len(history.acknowledged) == sum(PROCESSES.values()))
+            wait_until(lambda: len(history.committed) >= TRANSACTIONS and history.shapes >= SHAPES)
             running.finish(FINISH_S)
         for node in cluster.nodes:
             cluster.stop(node.node_id)
         data_dirs = {node.node_id: node.data_dir for node in cluster.nodes}
         differences = compare(data_dirs, in_sync=True, replicas_of=dict.fromkeys(running.topics, 3))
     yield Run(running, read_history(path), differences)
-
-
-def wait_for(condition: Callable[[], bool], timeout_s: float = 60.0) -> None:
-    deadline = time.monotonic() + timeout_s
-    while not condition():
-        assert time.monotonic() < deadline, f"not within {timeout_s} s"
-        time.sleep(0.02)
 
 
 def sends_in(operations: list[Operation]) -> Iterator[tuple[Operation, Send]]:

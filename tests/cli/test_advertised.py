@@ -12,7 +12,7 @@ from quorumlog.local.cluster import LocalProcesses
 from quorumlog.local.containers import listener_settings
 from quorumlog.local.layout import ClusterLayout, ReservedPorts, write_layout
 from quorumlog.testing import Cluster
-from tests.cluster.raw import eventually
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
 
@@ -120,7 +120,7 @@ def test_an_address_that_is_slower_than_each_probe_is_not_wrong(started, monkeyp
         admin.transport.check_addresses(lambda _line: None)
         admin.topics.all()  # the first round of probes times out
         lookups.release(len(addresses))
-        eventually(lambda: all(thread.name != "address probe" for thread in threading.enumerate()))
+        wait_until(lambda: all(thread.name != "address probe" for thread in threading.enumerate()))
         admin.transport.require_advertised()
 
 

@@ -11,7 +11,7 @@ from quorumlog.admin.diagnosis.health import check_health
 from quorumlog.admin.waiting import Stalled
 from quorumlog.cli.cluster.top import measurements
 from quorumlog.testing import Cluster
-from tests.cluster.raw import eventually
+from tests.support.waiting import wait_until
 
 REFUSED = """
     topics create other; topics delete orders; topics alter orders --config retention.ms=1; topics partitions orders 2
@@ -96,20 +96,20 @@ def test_top_and_health_outlive_a_rolling_restart_and_an_outage():
             assert isinstance(next(reports), AdminError) or len(nodes) == 1
             assert not check_health(admin).healthy
             cluster.heal()
-            eventually(lambda: check_health(admin).healthy)
+            wait_until(lambda: check_health(admin).healthy)
             admin.moves.elect()
-            eventually(is_whole)
+            wait_until(is_whole)
 
 
 def test_health_names_a_wrong_clock_until_it_is_corrected():
     with Cluster() as cluster, Admin(cluster.bootstrap_servers) as admin:
         cluster.step_clock(2, seconds=-3600.5)
         cluster.advance(0)
-        eventually(lambda: not check_health(admin).healthy)
+        wait_until(lambda: not check_health(admin).healthy)
         (reason,) = check_health(admin).reasons
         assert reason.startswith("the clock of node 2 is 3600 s behind those of other nodes")
         cluster.heal()
-        eventually(lambda: check_health(admin).healthy)
+        wait_until(lambda: check_health(admin).healthy)
 
 
 def test_a_move_that_does_not_progress_ends_the_wait(run, monkeypatch):

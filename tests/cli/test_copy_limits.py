@@ -6,7 +6,8 @@ from confluent_kafka import Producer
 from quorumlog.admin import Admin
 from quorumlog.admin.records.gapless import TopicReading
 from quorumlog.testing import Cluster
-from tests.tiering.shop import read, until, write
+from tests.support.waiting import wait_until
+from tests.tiering.shop import read, write
 
 pytestmark = pytest.mark.slow
 
@@ -37,7 +38,7 @@ def test_a_copy_that_outlasts_tombstones_says_so(run, source):
     write(source, topic, [(b"ann", b"1"), (b"bob", b"1"), (b"bob", b"2")])
     with Admin(source.bootstrap_servers, timeout_s=60) as admin:
         admin.logs.wait_for_compaction(topic, admin.logs.compact(topic))
-    until(lambda: len(read(source, topic)) == 2, "the compaction")
+    wait_until(lambda: len(read(source, topic)) == 2, "the compaction", timeout_s=90)
     assert "may have keys that were deleted" in run("copy", topic, "slow", "-b", source.bootstrap_servers).stderr
 
 
@@ -46,7 +47,7 @@ def test_a_copy_whose_tombstone_is_replaced_meanwhile_says_so(run, source, monke
         write(source, topic, [(b"bob", b"2")])
         with Admin(source.bootstrap_servers, timeout_s=60) as admin:
             admin.logs.wait_for_compaction(topic, admin.logs.compact(topic))
-        until(lambda: len(read(source, topic)) == 2, "the compaction")
+        wait_until(lambda: len(read(source, topic)) == 2, "the compaction", timeout_s=90)
         return blocks(reading)
 
     topic = source.create_topic(partitions=1, configs={"cleanup.policy": "compact"})

@@ -15,7 +15,8 @@ from quorumlog.admin.configs import Kind, Resource
 from quorumlog.admin.topics import LATEST
 from quorumlog.node.features.delays import reports as waiting_records
 from quorumlog.testing import Cluster, LocalCluster
-from tests.cluster.raw import bugs_in, eventually
+from tests.cluster.raw import bugs_in
+from tests.support.waiting import wait_until
 
 ENABLED = {"quorumlog.delay.enable": "true"}
 HOUR = "3600000"
@@ -169,7 +170,7 @@ def test_a_group_that_produces_each_record_again_with_a_delay_gets_each_round_on
         consumer = Consumer(common | {"group.id": topic, "group.protocol": "consumer", "auto.offset.reset": "earliest"})
         consumer.subscribe([topic])
         messages = []
-        eventually(lambda c=consumer, m=messages: m.extend(c.consume(600, 0.1)) or len(m) >= 600 or None)
+        wait_until(lambda c=consumer, m=messages: m.extend(c.consume(600, 0.1)) or len(m) >= 600 or None)
         consumer.close()
         seen.update(message.value() for message in messages)
         assert (len(seen), set(seen.values())) == (600, {done})
@@ -188,7 +189,7 @@ def test_share_groups_and_other_libraries_get_a_record_when_it_is_due(cluster, a
     def shared(count):
         consumer, found = ShareConsumer({"bootstrap.servers": servers, "group.id": topic, "log_level": 2}), []
         consumer.subscribe([topic])
-        eventually(lambda: found.extend(one.value() for one in consumer.poll(0.2)) or len(found) >= count or None)
+        wait_until(lambda: found.extend(one.value() for one in consumer.poll(0.2)) or len(found) >= count or None)
         consumer.commit_sync()
         consumer.close()
         return found
@@ -250,7 +251,7 @@ def test_each_record_arrives_once_and_not_early_while_the_leader_is_killed():
             if step == 50:
                 cluster.kill(cluster.leader(topic))
         assert (idempotent.flush(60), errors) == (0, [])
-        eventually(consume)
+        wait_until(consume)
         assert [one.waiting for one in admin.delays.counts(topic)] == [0]
         assert Counter(one.value for one in cluster.records(topic)) == seen == Counter(list(due_s))
         assert not bugs_in(cluster)

@@ -19,8 +19,8 @@ from quorumlog.local.development import development_directory
 from quorumlog.local.layout import ReservedPorts, is_free, read_layout
 from quorumlog.testing import Cluster
 from tests.cli.test_local import FAKE_NODE, node_processes
-from tests.cluster.raw import eventually
 from tests.docs.blocks import ROOT, blocks
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.process
 
@@ -209,7 +209,7 @@ def test_a_node_that_waits_for_a_quorum_is_named_as_the_cause(must, run, port, m
         must("local", "kill", node)
     assert f"no node answers at 127.0.0.1:{port}," in run("topics", "list").stderr
     run("local", "start", 2, "--timeout", 0)
-    eventually(lambda: f"127.0.0.1:{port + 1} runs, but does not serve clients yet" in run("topics", "list").stderr)
+    wait_until(lambda: f"127.0.0.1:{port + 1} runs, but does not serve clients yet" in run("topics", "list").stderr)
     assert "a majority of the voters must be up" in run("cluster", "health").stdout
 
 
@@ -291,7 +291,7 @@ def test_a_node_that_waits_for_a_quorum_keeps_running(must, run, directory, monk
     for text in (result.stderr, str(result.exception)):
         assert "waits for a quorum" in text and "`quorumlog local start 2`" in text
     assert result.exit_code == 1 and "keeps running" in str(result.exception)
-    eventually(lambda: LocalProcesses(directory, die_with_parent=False).pid(1))
+    wait_until(lambda: LocalProcesses(directory, die_with_parent=False).pid(1))
 
 
 def test_a_failed_start_leaves_no_size_port_or_kind(must, run, directory, port):

@@ -22,7 +22,7 @@ from quorumlog.wire.codes import ErrorCode
 from quorumlog.wire.records.record import Record
 from tests.cli.queueing import finish, send, worker
 from tests.cli.test_share_groups import run
-from tests.clients.stage import eventually
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
 ACCEPT, REJECT = AcknowledgeType.ACCEPT, AcknowledgeType.REJECT
@@ -46,7 +46,7 @@ def admin(cluster):
 
 
 def open_letters(admin, count):
-    eventually(lambda: len([*read_letters(admin, "dlq.jobs")]) == count, f"{count} letters", 30)
+    wait_until(lambda: len([*read_letters(admin, "dlq.jobs")]) == count, f"{count} letters", timeout_s=30)
     return [*read_letters(admin, "dlq.jobs")]
 
 
@@ -99,7 +99,7 @@ def test_without_a_redelivery_only_the_queue_gets_a_copy(cluster, admin, event):
     text = replay(cluster, status=1)
     assert "1 record replayed, but 1 dead-letter record cannot" in text and "--to-source" in text
     assert open_letters(admin, 1)[0].group == "plain"
-    eventually(lambda: [one.value for one in cluster.records("jobs")[-2:]] == [b"other", b"failed"], "the copy", 30)
+    wait_until(lambda: [one.value for one in cluster.records("jobs")[-2:]] == [b"other", b"failed"], "the copy", timeout_s=30)
 
 
 def test_a_copy_is_not_deduplicated_expired_or_delayed(cluster, admin):
@@ -194,7 +194,7 @@ def test_near_its_expiry_a_job_is_copied_and_another_record_causes_a_warning(clu
         finish(consumer, REJECT)
     open_letters(admin, 2)
     assert "may delete 1 record" in replay(cluster)
-    eventually(lambda: len(cluster.records("jobs")) == 2, "the copy", 30)
+    wait_until(lambda: len(cluster.records("jobs")) == 2, "the copy", timeout_s=30)
 
 
 def test_a_duplicate_after_the_note_is_not_listed(cluster, admin):

@@ -11,7 +11,7 @@ from quorumlog.admin import Admin, AdminError
 from quorumlog.admin.growth import begin_growth, finish_growth, read_steps
 from quorumlog.admin.records.partitioners import CRC32
 from quorumlog.testing import Cluster
-from tests.cluster.raw import eventually
+from tests.support.waiting import wait_until
 
 KEYS = [b"key-%d" % number for number in range(40)]
 MOVING = next(key for key in KEYS if CRC32.partition(key, 4) == 2)
@@ -64,7 +64,7 @@ def send(cluster, topic, value, keys=KEYS, **where):
 
 def receive(consumer, count):
     found = []
-    eventually(lambda: found.extend(consumer.consume(count - len(found), 0.05)) or len(found) == count)
+    wait_until(lambda: found.extend(consumer.consume(count - len(found), 0.05)) or len(found) == count)
     return found
 
 
@@ -90,10 +90,10 @@ def test_a_group_gets_each_child_after_its_parent_and_from_its_start(cluster, ad
             seen.update((one.partition(), one.offset()) for one in consumer.consume(100, 0.05))
             return {(partition, offset) for offset in range(moved[partition])} <= seen
 
-        eventually(lambda: has_read(3))
+        wait_until(lambda: has_read(3))
         assert sorted(one.partition for one in consumer.assignment()) == [0, 1, 3]
         consumer.commit(offsets=[TopicPartition(topic, 0, ends[0])], asynchronous=False)
-        eventually(lambda: has_read(2))
+        wait_until(lambda: has_read(2))
 
 
 @pytest.mark.slow
@@ -103,7 +103,7 @@ def test_a_running_group_that_never_commits_gets_the_children_after_the_wait(clu
     settings = {"group.id": "cache", "enable.auto.commit": False, "auto.offset.reset": "latest", **CLASSIC}
     with closing(Consumer({"bootstrap.servers": cluster.bootstrap_servers, **settings})) as consumer:
         consumer.subscribe([topic])
-        eventually(lambda: consumer.poll(0.05) or consumer.assignment())
+        wait_until(lambda: consumer.poll(0.05) or consumer.assignment())
         begin_growth(admin, topic, 4)
         send(cluster, topic, b"new", [MOVING])
         finish_growth(admin, topic)
@@ -118,12 +118,12 @@ def test_a_share_group_with_order_by_key_waits(cluster, admin, grow, topic):
     settings = {"bootstrap.servers": cluster.bootstrap_servers, "group.id": "queue", "share.acknowledgement.mode": "explicit"}
     with closing(ShareConsumer(settings)) as consumer:
         consumer.subscribe([topic])
-        found = [*eventually(lambda: consumer.poll(0.1))]
+        found = [*wait_until(lambda: consumer.poll(0.1))]
         assert sorted(place.partition for place in admin.groups.describe("queue").owners) == [0, 1]
         for one in found:
             consumer.acknowledge(one)
         while len(found) < 2 * len(KEYS):
-            for one in eventually(lambda: consumer.poll(0.1)):
+            for one in wait_until(lambda: consumer.poll(0.1)):
                 found.append(one)
                 consumer.acknowledge(one)
     assert all([one.value() for one in found if one.key() == key] == [b"old", b"new"] for key in KEYS)

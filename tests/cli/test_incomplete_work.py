@@ -7,8 +7,8 @@ import pytest
 from quorumlog.admin import Admin, TopicPartition
 from quorumlog.admin.records.reading import Reader
 from quorumlog.testing import Cluster
-from tests.cluster.raw import eventually
 from tests.mirror.operating import write
+from tests.support.waiting import wait_until
 
 COMMANDS = ["topics elect prices", "topics compact prices --wait", "partitions verify prices --wait"]
 
@@ -21,7 +21,7 @@ def test_a_replica_that_is_down_gives_status_1(run, words):
         assert run(*arguments).exit_code == 0
         preferred = partition.replicas[0]
         cluster.kill(preferred)
-        eventually(lambda: admin.topics.describe("prices").partitions[0].leader not in (None, preferred))
+        wait_until(lambda: admin.topics.describe("prices").partitions[0].leader not in (None, preferred))
         result = run(*arguments)
         assert result.exit_code == 1 and "Error: " in result.output, result.output
         assert len(json.loads(result.stdout)) == (1 if "elect" in words else 2)

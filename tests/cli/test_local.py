@@ -16,7 +16,7 @@ from quorumlog.local import cluster as local_cluster
 from quorumlog.local.cluster import LocalProcesses
 from quorumlog.local.layout import LocalClusterError, ReservedPorts
 from tests.cli.conftest import Run
-from tests.cluster.raw import eventually
+from tests.support.waiting import wait_until
 
 FAKE_NODE = (sys.executable, "-S", str(Path(__file__).parents[1] / "local" / "fake_node.py"))
 FAKE_QUORUMLOG = f"""
@@ -58,18 +58,11 @@ def start_up(directory: Path, base_port: int, *more: str) -> subprocess.Popen[st
     )
 
 
-def wait_for(path: Path) -> None:
-    deadline = time.monotonic() + 20
-    while not path.exists():
-        assert time.monotonic() < deadline, f"{path} does not appear"
-        time.sleep(0.01)
-
-
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
 def test_foreground_stops_its_nodes(directory: Path, base_port: int, number: signal.Signals) -> None:
     """Ctrl-C and SIGTERM stop the nodes cleanly; status 0, cluster.json gone, nothing left."""
     with start_up(directory, base_port) as process:
-        wait_for(directory / "cluster.json")
+        wait_until((directory / "cluster.json").exists, timeout_s=20, pause_s=0.01)
         process.send_signal(number)
         output, errors = process.communicate(timeout=20)
     assert (process.returncode, errors) == (0, "stopping\n")
@@ -81,7 +74,7 @@ def test_foreground_stops_its_nodes(directory: Path, base_port: int, number: sig
 def test_a_signal_while_starting_leaves_nothing(directory: Path, base_port: int) -> None:
     """Whoever loses patience before the cluster is ready is not left with half of it."""
     with start_up(directory, base_port, "--set", "fake_never_ready=1") as process:
-        wait_for(directory / "node-2.log")
+        wait_until((directory / "node-2.log").exists, timeout_s=20, pause_s=0.01)
         process.send_signal(signal.SIGTERM)
         process.communicate(timeout=20)
     assert node_processes(directory) == []
@@ -90,7 +83,7 @@ def test_a_signal_while_starting_leaves_nothing(directory: Path, base_port: int)
 def test_foreground_reports_a_lost_node_and_goes_on(run: Run, directory: Path, base_port: int) -> None:
     """A node that was killed on purpose does not end the cluster, and what another command started again is stopped too."""
     with start_up(directory, base_port) as process:
-        wait_for(directory / "cluster.json")
+        wait_until((directory / "cluster.json").exists, timeout_s=20, pause_s=0.01)
         assert run("local", "kill", 2, "--dir", directory).exit_code == 0
         assert run("local", "start", 2, "--dir", directory).exit_code == 0
         time.sleep(0.3)
@@ -148,8 +141,8 @@ def test_nodes_that_copy_for_long_are_kept(run: Run, directory: Path, base_port:
     copying = 'import quorumlog.local.cluster as cluster\ncluster.unready_reason = lambda _address: "catching up"\n'
     words = ["local", "up", "--nodes", "1", "--dir", str(directory), "--base-port", str(base_port), "--timeout", "0"]
     with subprocess.Popen([sys.executable, "-c", copying + FAKE_QUORUMLOG, *words], stderr=subprocess.PIPE, text=True) as process:
-        wait_for(directory / "cluster.json")
-        eventually(lambda: len(node_processes(directory)) == 1)  # during its execve, a process has no command line
+        wait_until((directory / "cluster.json").exists, timeout_s=20, pause_s=0.01)
+        wait_until(lambda: len(node_processes(directory)) == 1)  # during its execve, a process has no command line
         process.send_signal(signal.SIGINT)
         _, errors = process.communicate(timeout=20)
     assert process.returncode == 0 and "node 1 is catching up" in errors

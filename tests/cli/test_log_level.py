@@ -8,7 +8,7 @@ import pytest
 from quorumlog.admin import Admin
 from quorumlog.node.log_levels import REQUESTS
 from quorumlog.testing import Cluster, LocalCluster
-from tests.cluster.raw import eventually
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
 
@@ -35,7 +35,7 @@ def test_only_the_named_node_changes_also_without_a_controller(run, caplog):
 
         cluster.isolate(node)
         with Admin(cluster.nodes[other - 1].kafka) as admin:
-            eventually(lambda: admin.nodes.all()[node].is_fenced)
+            wait_until(lambda: admin.nodes.all()[node].is_fenced)
         changed = levels(run, cluster.nodes[other - 1].kafka, node, "warning", "--logger", "quorumlog.raft")
         assert changed == {"root": "DEBUG", "quorumlog.raft": "WARN"}
         assert levels(run, cluster.nodes[node - 1].kafka, node, "--reset") == {"root": "INFO"}
@@ -48,6 +48,6 @@ def test_a_process_logs_more_until_the_time_is_over(run):
         assert 900 < admin.nodes.log_levels(1)[0].resets_in_s <= 3600
         assert REQUESTS in cluster.log(1)
         admin.nodes.set_log_level(1, "debug", duration_s=0.01)
-        eventually(lambda: "has returned to INFO" in cluster.log(1))
+        wait_until(lambda: "has returned to INFO" in cluster.log(1))
         cluster.create_topic("orders")
         assert "DEBUG" not in cluster.log(1).partition("has returned to INFO")[2]

@@ -15,8 +15,8 @@ from tests.cli.conftest import Run
 from tests.cli.in_step import in_step
 from tests.cluster.leaders import active_controller
 from tests.cluster.production import ConfluentClient, produce_through
-from tests.cluster.raw import eventually
 from tests.support.events import create_topic, judge, made_up, numbered, read_all
+from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
 
@@ -49,7 +49,7 @@ def test_an_empty_node_is_filled(run: Run, cluster: LocalCluster) -> None:
     create_topic(cluster.bootstrap_servers, "grown", partitions=8)
     command("nodes", "undrain", 4)
     command("cluster", "health", "--wait", 60)
-    eventually(lambda: not json.loads(command("balance", "plan", "--output", "json"))["waits_for"])  # reports of the sizes
+    wait_until(lambda: not json.loads(command("balance", "plan", "--output", "json"))["waits_for"])  # reports of the sizes
     plan = json.loads(command("balance", "plan", "--output", "json"))
     assert not plan["waits_for"] and len(plan["moves"]) == 6, plan
     assert "begin them with: quorumlog balance run" in command("balance", "plan")
@@ -85,7 +85,7 @@ def test_a_topic_that_was_deleted_by_mistake_is_restored(run: Run, cluster: Loca
     cluster.start(4)
     data_dir = cluster.nodes[3].data_dir
     listing = ("stray", "list", data_dir, "--output", "json")
-    eventually(lambda: len(json.loads(succeed(run, *listing))) == PARTITIONS)
+    wait_until(lambda: len(json.loads(succeed(run, *listing))) == PARTITIONS)
     strays = json.loads(succeed(run, *listing))
     assert [(one["topic"], one["partition"], one["reason"]) for one in strays] == [
         ("lost", number, "the topic was deleted") for number in range(PARTITIONS)

@@ -6,7 +6,6 @@ import json
 import signal
 import subprocess
 import sys
-import time
 from collections.abc import Iterator
 from pathlib import Path
 from random import Random
@@ -20,8 +19,8 @@ from tests.cli.conftest import Run
 from tests.cli.in_step import in_step
 from tests.clients.retries.judging import Trial
 from tests.clients.retries.service import TOO_LARGE
-from tests.cluster.raw import eventually
 from tests.support.events import create_topic
+from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
 
@@ -45,10 +44,10 @@ def test_a_service_with_retries_is_killed(cluster: LocalCluster) -> None:
         trial.produce(Random(5), 200, keys=60, special={50: TOO_LARGE})
         for count in (1, 100):
             trial.start("a", is_static=True)
-            eventually(lambda count=count: trial.is_finished() or len(trial.done()) >= count)  # type: ignore[misc]
+            wait_until(lambda count=count: trial.is_finished() or len(trial.done()) >= count)  # type: ignore[misc]
             trial.kill("a")
         trial.start("a", is_static=True)
-        eventually(trial.is_finished)
+        wait_until(trial.is_finished)
         assert trial.stop()[0] in (0, -signal.SIGTERM)  # it may just have started
         assert trial.problems() == []
 
@@ -71,7 +70,7 @@ def test_verify_finds_and_repairs_a_damaged_replica(run: Run, cluster: LocalClus
     damaged = run("partitions", "verify", "checked", "--wait", "--output", "json", *at)
     assert damaged.exit_code == 1, damaged.output
     assert [row["result"] for row in json.loads(damaged.output)] == ["valid", "repaired", "valid"]
-    eventually(lambda: path.read_bytes()[70:71] == bytes([byte]))
+    wait_until(lambda: path.read_bytes()[70:71] == bytes([byte]))
     assert run("topics", "delete", "checked", *at).exit_code == 0
     assert run("partitions", "verify", "checked", *at).exit_code == 1
 
@@ -91,10 +90,7 @@ def test_without_a_quorum_every_command_says_so(run: Run, cluster: LocalCluster)
             assert result.exit_code == 1, words
             # A node on a busy machine may be too late to say that it knows no leader.
             assert "no quorum" in result.output or "no node answers" in result.output, result.output
-        deadline = time.monotonic() + 60
-        while "no controller answers" not in unready_reason(cluster.nodes[0].http):
-            assert time.monotonic() < deadline
-            time.sleep(0.1)
+        wait_until(lambda: "no controller answers" in unready_reason(cluster.nodes[0].http), pause_s=0.1)
     finally:
         cluster.start(2, wait=False)
         cluster.start(3, wait=False)

@@ -17,7 +17,7 @@ from quorumlog.chaos.demo.orders import made_up_orders
 from quorumlog.testing import Cluster
 from tests.cli.conftest import Run
 from tests.cli.in_step import in_step
-from tests.cluster.raw import eventually
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
 
@@ -131,10 +131,10 @@ def test_partitions_move_and_their_leaders_are_elected(run: Run, cluster: Cluste
     assert run("topics", "move", "nomad:0", "--to", "3,2", "--throttle", "1", *at).exit_code == 0
     (row,) = json.loads(run("topics", "moves", "--output", "json", *at).output)
     assert (row["partition"], row["from"], row["to"]) == ("nomad-0", [2, 1], [3, 2]), row
-    eventually(lambda: throttled_rates(run, cluster) == ["1", "1"])
+    wait_until(lambda: throttled_rates(run, cluster) == ["1", "1"])
     back = run("topics", "move", "nomad:0", "--cancel", *at)
     assert back.exit_code == 0 and "nomad-0: the move was cancelled" in back.output
-    eventually(lambda: not throttled_rates(run, cluster))
+    wait_until(lambda: not throttled_rates(run, cluster))
     assert run("topics", "move", "nomad:0", "--cancel", *at).exit_code == 1
     assert json.loads(run("topics", "moves", "--lift-throttles", "--output", "json", *at).output) == []
     nowhere = run("topics", "move", "nomad", "--to", "1,9", *at)
@@ -293,15 +293,14 @@ def test_a_support_bundle_is_whole_and_has_no_secrets(run: Run, cluster: Cluster
 
 
 def wait_for_status(run: Run, at: tuple[str, str], is_expected: Callable[[dict[str, Any]], bool]) -> dict[str, Any]:
-    deadline = time.monotonic() + 30
-    while True:
+    def expected_status() -> dict[str, Any]:
         result = run("cluster", "status", "--output", "json", *at)
-        if result.exit_code == 0:
-            status: dict[str, Any] = json.loads(result.output)
-            if is_expected(status):
-                return status
-        assert time.monotonic() < deadline, result.output
-        time.sleep(0.1)
+        assert result.exit_code == 0, result.output
+        status = json.loads(result.output)
+        assert is_expected(status), result.output
+        return status
+
+    return wait_until(expected_status, timeout_s=30, pause_s=0.1, retry_on=AssertionError)
 
 
 def test_a_reassignment_warns_of_a_shared_host(run: Run, cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:

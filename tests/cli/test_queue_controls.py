@@ -13,7 +13,7 @@ from quorumlog.admin.shares import Lock
 from quorumlog.testing import Cluster
 from tests.cli.queueing import finish, send, worker
 from tests.cli.test_share_groups import receive, run
-from tests.clients.stage import eventually
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
 
@@ -33,7 +33,9 @@ def admin(cluster):
 def test_a_job_and_then_a_worker_can_precede_their_queue(cluster, admin):
     send(cluster, "early", "first", partition=0)
     with worker(cluster, "early") as consumer:
-        eventually(lambda: not consumer.poll(0.1) and admin.shares.starts(["early"])["early"], "the worker's position", 30)
+        wait_until(
+            lambda: not consumer.poll(0.1) and admin.shares.starts(["early"])["early"], "the worker's position", timeout_s=30
+        )
         send(cluster, "early", "second", partition=0)
         assert [job.value() for job in finish(consumer, AcknowledgeType.ACCEPT)] == [b"second"]
         with ThreadPoolExecutor() as pool:
@@ -93,14 +95,14 @@ def test_a_worker_is_reported_from_its_job_timeout_until_it_polls_again(cluster,
     send(cluster, name, "hangs")
     with worker(cluster, name) as consumer:
         job = receive(consumer)[0]
-        eventually(lambda: admin.queues.describe(name).backing_off, "the job timeout", 30)
+        wait_until(lambda: admin.queues.describe(name).backing_off, "the job timeout", timeout_s=30)
         admin.queues.pause(name)
         assert "seems to hang" in run(cluster, "queues", "describe", name)
         explanation = " ".join(run(cluster, "groups", "explain", name).split())
         assert "1 worker has exceeded the job timeout" in explanation and f"queues resume {name}" in explanation
         assert f"workers hang after their job timeout: {name}" in run(cluster, "cluster", "health")
         consumer.acknowledge(job, AcknowledgeType.ACCEPT)
-        eventually(lambda: not consumer.poll(0.1) and not admin.queues.describe(name).hung_workers, "the recovery", 30)
+        wait_until(lambda: not consumer.poll(0.1) and not admin.queues.describe(name).hung_workers, "the recovery", timeout_s=30)
 
 
 @pytest.mark.parametrize(("jobs_per_worker", "age_s", "hung"), [(1, 59, []), (1, 61, ["a"]), (5, 119, []), (5, 121, ["a"])])

@@ -16,8 +16,8 @@ from quorumlog.testing.sharing import borrowed
 from quorumlog.wire.codes import ApiKey, ErrorCode
 from tests.cli.queueing import finish, send, worker
 from tests.cli.test_share_groups import receive, run
-from tests.clients.stage import eventually
 from tests.cluster.listeners import cluster_with
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
 
@@ -45,13 +45,13 @@ def test_an_operator_sees_the_jobs_ends_their_locks_and_deletes_the_queue():
             with worker(cluster, "jobs") as second:
                 assert receive(second)[1].delivery_count() == 2
                 run(cluster, "queues", "unlock", "jobs", "--record", "0:1", "--reject")
-            eventually(lambda: [one.value for one in cluster.records("dlq.jobs")] == [b"hangs"], "the letter", 30)
+            wait_until(lambda: [one.value for one in cluster.records("dlq.jobs")] == [b"hangs"], "the letter", timeout_s=30)
             assert "stop its workers" in run(cluster, "queues", "delete", "jobs", "--yes", status=1)
         run(cluster, "queues", "create", "jobs")
         assert described(cluster, "accepted", "dead") == [1, 1], "a second creation resets nothing"
         assert run(cluster, "queues", "delete", "jobs", "--dry-run", "--output", "json")["topics"] == ["jobs", "dlq.jobs"]
         run(cluster, "queues", "delete", "jobs", "--yes")
-        eventually(lambda: cluster.topics() == [], "the deletion", 30)
+        wait_until(lambda: cluster.topics() == [], "the deletion", timeout_s=30)
         assert run(cluster, "groups", "list", "--output", "json") == []
 
 
@@ -124,7 +124,7 @@ def test_delayed_and_aborted_jobs_do_not_count_as_waiting():
             producer.produce("jobs", "job")
             assert producer.flush(30) == 0
             end()
-        eventually(lambda: described(cluster, "waiting") == [1], "the committed job", 30)
+        wait_until(lambda: described(cluster, "waiting") == [1], "the committed job", timeout_s=30)
         admin.topics.delete_records({TopicPartition("jobs", 0): -1})
         assert "deleted:     up to " in run(cluster, "queues", "describe", "jobs")
 
@@ -185,7 +185,7 @@ def test_the_user_of_a_tenant_needs_no_acl():
         with worker(cluster, "shop.jobs") as consumer:
             for words in (["replay"], ["replay", "--to-source"], ["discard"]):
                 finish(consumer, AcknowledgeType.REJECT)
-                eventually(lambda: run(secured, "dlq", "list", "--output", "json", *login), "the letter", 30)
+                wait_until(lambda: run(secured, "dlq", "list", "--output", "json", *login), "the letter", timeout_s=30)
                 assert "1 record" in run(secured, "dlq", *words, "shop.dlq.jobs", *login)
         assert "shop.jobs" in run(secured, "queues", "list", *login)
         with Admin(cluster.bootstrap_servers) as admin:

@@ -9,7 +9,7 @@ import pytest
 from quorumlog.admin.quorum import Member, members_of, present_tolerance, tolerance, voters_of, why_no_learner
 from quorumlog.testing import LocalCluster
 from tests.cli.conftest import Run
-from tests.cluster.raw import eventually
+from tests.support.waiting import wait_until
 
 
 def node(node_id: int, end: int) -> Fields:
@@ -91,7 +91,7 @@ def test_a_dead_voter_is_replaced_and_returns_as_a_learner(run: Run, cluster: Lo
     """Before that, wrong and dangerous changes are refused with the reason."""
     command = Quorum(run, cluster)
     # A learner can be ready before the leader knows its log. Until then it is shown as an observer.
-    eventually(lambda: sorted(command.column("role").values()) == ["leader", "learner", "voter", "voter"])
+    wait_until(lambda: sorted(command.column("role").values()) == ["leader", "learner", "voter", "voter"])
     assert "node 1 is a voter already" in command("add", 1, "--yes", status=1)
     assert "node 4 is no voter" in command("remove", 4, "--yes", status=1)
     assert "there is no node 9" in command("add", 9, "--yes", "--timeout", 1, status=1)
@@ -120,7 +120,7 @@ def test_a_voter_is_found_at_another_address(run: Run, cluster: LocalCluster) ->
     cluster.kill(moved)
     node.config_file.write_text(node.config_file.read_text().replace(f'"{node.peer}"', f'"{new}"'))
     cluster.start(moved)
-    eventually(lambda: command.column("address")[moved] == new)
+    wait_until(lambda: command.column("address")[moved] == new)
     name = new.replace("127.0.0.1", "localhost")
     assert f"peer_advertised = {name}" in command("update", moved, name), "the running node has two addresses"
     for one in cluster.nodes:
@@ -128,4 +128,4 @@ def test_a_voter_is_found_at_another_address(run: Run, cluster: LocalCluster) ->
     for one in cluster.nodes:
         cluster.start(one.node_id, wait=False)
     cluster.wait_ready()
-    eventually(lambda: command.column("address")[moved] == new)
+    wait_until(lambda: command.column("address")[moved] == new)

@@ -10,6 +10,7 @@ from confluent_kafka import AcknowledgeType, Producer, ShareConsumer
 
 from quorumlog.cli.main import quorumlog
 from quorumlog.testing import Cluster
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
 
@@ -40,10 +41,7 @@ def worker(cluster):
 
 
 def receive(consumer):
-    deadline = time.monotonic() + 30
-    while not (found := {message.offset(): message for message in consumer.poll(0.1)}):
-        assert time.monotonic() < deadline
-    return found
+    return wait_until(lambda: {message.offset(): message for message in consumer.poll(0.1)}, "a record", timeout_s=30, pause_s=0)
 
 
 def test_an_operator_finds_the_blocking_key_and_replays_the_letter(tmp_path):

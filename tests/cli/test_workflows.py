@@ -31,7 +31,7 @@ from quorumlog.testing import Cluster
 from tests.cli.backup_scenario import PARTITIONS, content, fill, read, succeed
 from tests.cli.conftest import Run
 from tests.cli.in_step import in_step
-from tests.cluster.raw import eventually
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
 
@@ -306,8 +306,8 @@ def test_the_service_of_the_page_about_retries(run: Run, cluster: Cluster) -> No
                 shown = succeed(run, "dlq", "show", "billing.orders.dlq", "--output", "json", *at)
                 return [json.loads(line) for line in shown.splitlines()]
 
-            eventually(is_charged)
-            [cause] = eventually(causes)
+            wait_until(is_charged)
+            [cause] = wait_until(causes)
             assert cause["letters"] == 1 and cause["example"] == "the total is negative"
             [letter] = run("dlq", "show", "billing.orders.dlq", "--cause", "GiveUp", "--output", "json", *at).output.splitlines()
             first = json.loads(letter)
@@ -316,9 +316,9 @@ def test_the_service_of_the_page_about_retries(run: Run, cluster: Cluster) -> No
             dry = run("dlq", "replay", "billing.orders.dlq", "--dry-run", *at).output
             assert dry == "would replay 1 record to billing.orders.retry.1\n"
             assert run("dlq", "replay", "billing.orders.dlq", *at).output == "1 record replayed\n"
-            eventually(lambda: first not in letters())  # the markers of the replay follow its commit
+            wait_until(lambda: first not in letters())  # the markers of the replay follow its commit
             # The service gives up again: there is another letter, about the same record.
-            [second] = eventually(letters)
+            [second] = wait_until(letters)
             assert second["offset"] > first["offset"] and second["from"] == first["from"]
         finally:
             service["billing"].stop()

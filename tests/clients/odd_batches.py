@@ -15,8 +15,9 @@ from quorumlog.wire.errors import ErrorCode
 from quorumlog.wire.records.record import iterate_records
 from tests.clients import cache
 from tests.clients.kafka_peer import KafkaCluster
-from tests.cluster.raw import MEGABYTE, RawConnection, eventually, fetch, produce
+from tests.cluster.raw import MEGABYTE, RawConnection, fetch, produce
 from tests.partitions.odd_batches import Odd, all_batches, as_answer
+from tests.support.waiting import wait_until
 
 ANSWERS = Path(__file__).parents[1] / "partitions" / "kafka_answers.json"
 
@@ -50,7 +51,7 @@ def _created(node: RawConnection, prefix: str, partitions: int, configs: dict[st
         told = node.ask("metadata", 12, topics=[{"name": name}], allow_auto_topic_creation=False).topics[0]
         return len(told.partitions) == partitions and all(one.leader_id >= 0 for one in told.partitions)
 
-    eventually(leads)
+    wait_until(leads)
     return name
 
 
@@ -59,7 +60,7 @@ def _answer(node: RawConnection, topic: str, partition: int, records: bytes) -> 
         told = produce(node, topic, records, partition=partition)
         return None if told.error_code in (ErrorCode.unknown_topic_or_partition, ErrorCode.not_leader_or_follower) else told
 
-    told = eventually(asked)
+    told = wait_until(asked)
     if told.error_code != ErrorCode.none:
         return ErrorCode(told.error_code).name
     return _stored(fetch(node, topic, 0, partition=partition).records or b"")

@@ -23,8 +23,9 @@ from tests.clients.driver import Client, NotSupported
 from tests.clients.matrix import Cell, Outcome
 from tests.clients.peers import Peer
 from tests.clients.scenarios import FaultScenario, Scenario, admin, faults, groups, records, shares, transactions
-from tests.clients.stage import ClientScenario, eventually
+from tests.clients.stage import WAIT_S, ClientScenario
 from tests.cluster.raw import RawConnection
+from tests.support.waiting import wait_until
 
 SCENARIOS: list[Scenario] = [*records.SCENARIOS, *groups.SCENARIOS, *shares.SCENARIOS, *transactions.SCENARIOS, *admin.SCENARIOS]
 FAULT_SECTION = "faults"
@@ -190,7 +191,7 @@ def _strike(title: str, all_struck: Sequence[Struck], peer: Peer) -> list[Cell]:
         barrier.wait(MEETING_TIMEOUT_S)
         cells = [future.result() for future in running]
     peer.start(VICTIM)
-    eventually(lambda: _restored(peer), f"node {VICTIM} is in sync again and leads what it prefers to lead", 60)
+    wait_until(lambda: _restored(peer), f"node {VICTIM} is in sync again and leads what it prefers to lead", timeout_s=60)
     return cells
 
 
@@ -198,8 +199,8 @@ def find_a_coordinator(peer: Peer) -> None:
     """So that the topic of the offsets is there while all nodes live, and the victim leads its share of it."""
     # Not with librdkafka's admin client, which can crash while Apache Kafka creates that topic.
     with RawConnection(peer.bootstrap_servers.split(",")[0]) as node:
-        eventually(lambda: node.ask("find_coordinator", 0, key="none").node_id > 0, "a group has a coordinator")
-    eventually(lambda: _restored(peer), "all nodes lead what they prefer to lead")
+        wait_until(lambda: node.ask("find_coordinator", 0, key="none").node_id > 0, "a group has a coordinator", timeout_s=WAIT_S)
+    wait_until(lambda: _restored(peer), "all nodes lead what they prefer to lead", timeout_s=WAIT_S)
 
 
 def _restored(peer: Peer) -> bool:

@@ -1,9 +1,8 @@
 """What a scenario has: the client, the cluster, and names of its own."""
 
 import itertools
-import time
 from collections.abc import Callable
-from typing import Any, TypeVar
+from typing import Any
 
 import confluent_kafka
 from confluent_kafka.admin import NewTopic
@@ -15,21 +14,9 @@ from tests.clients.peers import Peer
 from tests.cluster.libraries import Confluent, Refused
 from tests.cluster.raw import RawConnection
 from tests.cluster.segments import batches
+from tests.support.waiting import wait_until
 
-T = TypeVar("T")
 WAIT_S = 90.0  # generous: a machine may be busy, and who passes does not wait
-
-
-def eventually(condition: Callable[[], T], what: str, timeout_s: float = WAIT_S) -> T:
-    """The first true answer. AssertionError with the last answer if there is none in time."""
-    deadline = time.monotonic() + timeout_s
-    while True:
-        found = condition()
-        if found:
-            return found
-        if time.monotonic() > deadline:
-            raise AssertionError(f"not within {timeout_s:.0f} s: {what}")
-        time.sleep(0.05)
 
 
 class ClientScenario:
@@ -61,7 +48,7 @@ class ClientScenario:
     def known_everywhere(self, topic: str, partitions: int) -> None:
         """Wait until every node knows leaders of so many partitions: a client may ask any."""
         for address in self.peer.bootstrap_servers.split(","):
-            eventually(lambda: _led(address, topic) == partitions, f"{address} knows the leaders of {topic}")  # noqa: B023
+            wait_until(lambda: _led(address, topic) == partitions, f"{address} knows the leaders of {topic}", timeout_s=WAIT_S)  # noqa: B023
 
     def name(self, name: str) -> str:
         return f"{self._prefix}-{name}"
@@ -103,7 +90,11 @@ class ClientScenario:
 
     def group_on(self, node_id: int) -> str:
         """A group whose coordinator is this node."""
-        eventually(lambda: self._leads(node_id, "__consumer_offsets"), f"node {node_id} leads a partition of __consumer_offsets")
+        wait_until(
+            lambda: self._leads(node_id, "__consumer_offsets"),
+            f"node {node_id} leads a partition of __consumer_offsets",
+            timeout_s=WAIT_S,
+        )
         leaders = self.leaders("__consumer_offsets")
         names = (self.name(f"group-{number}") for number in itertools.count())
         return next(name for name in names if leaders[java_hash(name) % len(leaders)] == node_id)

@@ -8,8 +8,9 @@ import threading
 import time
 from collections.abc import Callable, Iterator
 
-from tests.clients.stage import eventually
+from tests.clients.stage import WAIT_S
 from tests.clients.tools import TIMEOUT_S, TOOLS, Bench
+from tests.support.waiting import wait_until
 
 COUNT = 600
 PAUSE_S = 0.01
@@ -91,7 +92,11 @@ def _topic(at: Bench, name: str, victim: int) -> str:
 
 
 def _arriving(at: Bench, topic: str) -> None:
-    eventually(lambda: sum(at.reference.ends(topic, partition)[1] for partition in range(3)) >= COUNT // 10, "records arrive")
+    wait_until(
+        lambda: sum(at.reference.ends(topic, partition)[1] for partition in range(3)) >= COUNT // 10,
+        "records arrive",
+        timeout_s=WAIT_S,
+    )
 
 
 # by the name of the tools

@@ -5,10 +5,11 @@ from collections.abc import Callable
 from functools import partial
 
 from tests.clients.access import Access
-from tests.clients.stage import eventually
+from tests.clients.stage import WAIT_S
 from tests.clients.tools import Bench, holds
 from tests.cluster.group_settings import configure_group
 from tests.cluster.libraries import Confluent, Message, Refused
+from tests.support.waiting import wait_until
 
 CONFIGS = "kafka.admin.ConfigCommand"
 TOKENS = "DelegationTokenCommand"
@@ -26,13 +27,13 @@ def permissions(at: Bench) -> None:
     prefixed = ("--topic", "tool-a", "--resource-pattern-type", "prefixed")
     added = acls("--add", "--allow-principal", "User:alice", "--producer", *prefixed)
     holds(added, r"name=tool-a, patternType=PREFIXED", r"principal=User:alice, host=\*, operation=WRITE, permissionType=ALLOW")
-    eventually(lambda: _may_write(alice, topic), "alice may write")
+    wait_until(lambda: _may_write(alice, topic), "alice may write", timeout_s=WAIT_S)
     acls("--add", "--deny-principal", "User:alice", "--deny-host", "127.0.0.1", "--operation", "Write", "--topic", topic)
-    eventually(lambda: not _may_write(alice, topic), "alice may not write")
+    wait_until(lambda: not _may_write(alice, topic), "alice may not write", timeout_s=WAIT_S)
     listed = acls("--list", "--topic", topic, "--resource-pattern-type", "match", "--principal", "User:alice")
     holds(listed, r"patternType=PREFIXED", rf"name={topic}, patternType=LITERAL", r"operation=WRITE, permissionType=DENY")
     acls("--remove", "--force", "--topic", topic)
-    eventually(lambda: _may_write(alice, topic), "alice may write again")
+    wait_until(lambda: _may_write(alice, topic), "alice may write again", timeout_s=WAIT_S)
     acls("--remove", "--force", *prefixed)
     assert "principal=User:alice" not in acls(
         "--list", "--principal", "User:alice", "--topic", topic, "--resource-pattern-type", "match"

@@ -18,9 +18,10 @@ from tests.clients import cache
 from tests.clients.access import Access
 from tests.clients.catalogue import JVM, QUIET
 from tests.clients.peers import Peer
-from tests.clients.stage import eventually
+from tests.clients.stage import WAIT_S
 from tests.cluster.group_settings import configure_group
 from tests.cluster.libraries import Confluent, Message
+from tests.support.waiting import wait_until
 
 TIMEOUT_S = 150
 NOW_MS = int(time.time() * 1000)
@@ -63,7 +64,7 @@ class Bench:
     def topic(self, name: str, partitions: int = 1, replicas: int = 3, **configs: str) -> str:
         settings = {key.replace("_", "."): value for key, value in configs.items()}
         self.reference.create_topic(name, partitions, replicas, settings)
-        eventually(lambda: self.reference.topics().get(name) == partitions, f"{name} is there")
+        wait_until(lambda: self.reference.topics().get(name) == partitions, f"{name} is there", timeout_s=WAIT_S)
         return name
 
 
@@ -144,7 +145,11 @@ def share_groups(at: Bench) -> None:
         reading = pool.submit(read, "--max-messages", "20")
         try:
             member = rf"{group}\s.*console-share-consumer\s.*{topic}:0"
-            eventually(lambda: re.search(member, command("--describe", "--members", status=None)), "the member is shown")
+            wait_until(
+                lambda: re.search(member, command("--describe", "--members", status=None)),
+                "the member is shown",
+                timeout_s=WAIT_S,
+            )
             holds(command("--describe", "--state"), rf"{group}\s.*Stable\s+1")
         finally:
             at.reference.produce(topic, [Message(b"job-%d" % number) for number in range(20)])
@@ -176,7 +181,7 @@ def reassigned(at: Bench) -> None:
         plan.flush()
         command = partial(at.ask, "reassign.ReassignPartitionsCommand", "--reassignment-json-file", plan.name)
         holds(command("--execute", "--throttle", "10000000"), r"Successfully started partition reassignment")
-        eventually(lambda: "is completed" in command("--verify"), "the reassignment is completed", 60)
+        wait_until(lambda: "is completed" in command("--verify"), "the reassignment is completed", timeout_s=60)
     assert at.peer.admin.list_topics(topic, timeout=30).topics[topic].partitions[0].replicas == target
     # Without the name, the tool describes all topics, and fails if another scenario deletes one meanwhile.
     settings = at.ask("kafka.admin.ConfigCommand", "--entity-type", "topics", "--entity-name", topic, "--describe")
@@ -190,7 +195,7 @@ def dump_log(at: Bench) -> None:
     for compression in ("none", "gzip", "zstd"):
         messages = [Message(b"value-%d" % number, b"key") for number in range(10)]
         at.reference.produce(topic, messages, compression=None if compression == "none" else compression)
-    eventually(lambda: _dumped(at, topic) == 30, "30 records are in the segment files of a replica")
+    wait_until(lambda: _dumped(at, topic) == 30, "30 records are in the segment files of a replica", timeout_s=WAIT_S)
 
 
 def _dumped(at: Bench, topic: str) -> int:
@@ -264,7 +269,11 @@ def kcat_records(at: Bench) -> None:
         assert read.splitlines() == [f"{number} key-{number}:value-{number} name=value" for number in range(50)]
         assert at.kcat("-C", "-t", topic, "-o", "-2", "-e", "-q", "-f", "%s\n").split() == ["value-48", "value-49"]
         at.kcat("-P", "-t", topic, "-z", codec, stdin="compressible " * 1000)
-        eventually(partial(_has_stored, at, topic, Compression[codec.upper()]), f"a batch of {topic} is stored with {codec}")
+        wait_until(
+            partial(_has_stored, at, topic, Compression[codec.upper()]),
+            f"a batch of {topic} is stored with {codec}",
+            timeout_s=WAIT_S,
+        )
 
 
 def _has_stored(at: Bench, topic: str, compression: Compression) -> bool:

@@ -4,7 +4,8 @@ from contextlib import ExitStack
 
 from quorumlog.admin import Admin, TopicPartition
 from quorumlog.admin.topics import LATEST
-from tests.cluster.raw import RawConnection, eventually
+from tests.cluster.raw import RawConnection
+from tests.support.waiting import wait_until
 
 
 def wait_for_metadata(servers: str, *, is_kafka: bool = False) -> None:
@@ -14,8 +15,8 @@ def wait_for_metadata(servers: str, *, is_kafka: bool = False) -> None:
     """
     with ExitStack() as stack:
         nodes = [stack.enter_context(RawConnection(address)) for address in servers.split(",")]
-        position = eventually(lambda: _committed(nodes[0])) if is_kafka else max(map(_applied, nodes))
-        eventually(lambda: min(map(_applied, nodes)) >= position)
+        position = wait_until(lambda: _committed(nodes[0])) if is_kafka else max(map(_applied, nodes))
+        wait_until(lambda: min(map(_applied, nodes)) >= position)
 
 
 def _applied(node: RawConnection) -> int:
@@ -35,4 +36,4 @@ def wait_for_markers(servers: str, topic: str, partitions: int) -> None:
     """Wait until no transaction is open in the topic. As in Kafka, a commit is answered before its markers are written."""
     places = [TopicPartition(topic, number) for number in range(partitions)]
     with Admin(servers) as admin:
-        eventually(lambda: admin.topics.offsets(places, LATEST, committed=True) == admin.topics.offsets(places, LATEST))
+        wait_until(lambda: admin.topics.offsets(places, LATEST, committed=True) == admin.topics.offsets(places, LATEST))

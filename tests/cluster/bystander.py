@@ -9,6 +9,7 @@ from typing import Any, Self
 import confluent_kafka
 
 from tests.support.events import create_topic
+from tests.support.waiting import wait_until
 
 
 class Bystander:
@@ -45,10 +46,13 @@ class Bystander:
 
     def wait_round_trips(self, count: int, timeout_s: float = 60.0) -> None:
         """So many more from now on."""
-        target, deadline = len(self.round_trips_s) + count, time.monotonic() + timeout_s
-        while len(self.round_trips_s) < target and not self.complaints:
-            assert time.monotonic() < deadline, f"{len(self.round_trips_s)} of {target} round trips after {timeout_s} s"
-            time.sleep(0.01)
+        target = len(self.round_trips_s) + count
+        wait_until(
+            lambda: len(self.round_trips_s) >= target or self.complaints,
+            lambda: f"{target} round trips, of which {len(self.round_trips_s)} are done",
+            timeout_s=timeout_s,
+            pause_s=0.01,
+        )
 
     def judge(self, *, since: int = 0, median_s: float = 0.5, worst_s: float = 5.0) -> None:
         """It has noticed nothing: no error, and no round trip that took long."""

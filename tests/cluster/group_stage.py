@@ -18,6 +18,7 @@ from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient
 
 from tests.cluster.group_member import RETRIABLE, MemberConfig
+from tests.support.waiting import wait_until
 
 PATIENCE_S = 120.0  # the machine may be busy
 STOP_S = 20.0
@@ -33,11 +34,8 @@ def begin_at_zero(bootstrap: str, group: str, topic: str, partitions: int) -> No
     """Commit the start of each partition, so that members need no reset of offsets to begin."""
     consumer = Consumer({"bootstrap.servers": bootstrap, "group.id": group, "log_level": 0})
     places = [TopicPartition(topic, partition, 0) for partition in range(partitions)]
-    deadline = time.monotonic() + PATIENCE_S
     try:
-        while not _committed(consumer, places):
-            assert time.monotonic() < deadline, f"{group} has no coordinator"
-            time.sleep(0.1)
+        wait_until(lambda: _committed(consumer, places), f"{group} has a coordinator", timeout_s=PATIENCE_S, pause_s=0.1)
     finally:
         consumer.close()
 
@@ -183,11 +181,14 @@ class Members:
 
     def wait_for(self, condition: Callable[[], bool], what: str) -> None:
         """Fails at the first error of a member, and when it takes too long."""
-        started = time.monotonic()
-        while not condition():
+
+        def is_reached() -> bool:
+            if condition():
+                return True
             assert self.errors == [], f"while waiting: {what}"
-            assert time.monotonic() - started < PATIENCE_S, f"still not after {PATIENCE_S} s: {what}; owned: {self.owned}"
-            time.sleep(0.01)
+            return False
+
+        wait_until(is_reached, lambda: f"{what}; owned: {self.owned}", timeout_s=PATIENCE_S, pause_s=0.01)
 
     def share_all(self, count: int) -> bool:
         """Have so many members all partitions between them, each one once, and nobody two more than another?"""

@@ -14,6 +14,8 @@ from pathlib import Path
 from types import TracebackType
 from typing import Self
 
+from tests.support.waiting import wait_until
+
 FS_IOC_SHUTDOWN = 0x8004587D
 NO_LOG_FLUSH = struct.pack("I", 2)
 IMAGE_BYTES = 256 << 20
@@ -84,11 +86,12 @@ class Images:
     def _wait_released(self, image: Path) -> None:
         """A process that was just put into a mount namespace of its own, a container for instance, may hold a copy of the mount
         for a moment. Mounted again before it lets go, the image would be the same file system still, without power."""
-        deadline = time.monotonic() + RELEASE_TIMEOUT_S
-        while _run("losetup", "--associated", str(image)):
-            if time.monotonic() > deadline:
-                raise OSError(f"{image} is unmounted, but still in use after {RELEASE_TIMEOUT_S:g} s")
-            time.sleep(0.05)
+        wait_until(
+            lambda: not _run("losetup", "--associated", str(image)),
+            f"the unmounted {image} is released",
+            timeout_s=RELEASE_TIMEOUT_S,
+            raises=OSError,
+        )
 
     def _unmount_all(self) -> None:
         for point in list(self._mounted):

@@ -7,6 +7,7 @@ import urllib.request
 from confluent_kafka.admin import AdminClient
 
 from quorumlog.testing import LocalCluster
+from tests.support.waiting import wait_until
 
 STEADY = {"session_timeout_ms": 9_000}
 """Settings with which a stall of the machine moves no leader. A killed node is still fenced at once: its port is closed."""
@@ -40,23 +41,26 @@ def metric(http: str, name: str, timeout_s: float = 20.0) -> float:
 
 def active_controller(cluster: LocalCluster, timeout_s: float = 30.0) -> int:
     """The node that is the active controller, which leads the Raft quorum."""
-    deadline = time.monotonic() + timeout_s
-    while time.monotonic() < deadline:
+
+    def active_node():
         for node in cluster.nodes:
             try:
                 if metric(node.http, "quorumlog_controller_active", timeout_s=2) == 1:
-                    return node.node_id
+                    return node
             except OSError:
                 continue
-        time.sleep(0.02)
-    raise TimeoutError(f"no active controller within {timeout_s} s")
+        return None
+
+    return wait_until(active_node, "an active controller", timeout_s=timeout_s, pause_s=0.02, raises=TimeoutError).node_id
 
 
 def wait_in_sync(bootstrap: str, topic: str, replicas: int = 3, timeout_s: float = 60.0) -> float:
     """Wait until every partition has all its replicas in sync; the seconds it took."""
     started = time.monotonic()
-    while time.monotonic() - started < timeout_s:
-        if {len(isr) for isr in in_sync_of(bootstrap, topic).values()} == {replicas}:  # empty if the topic is not known yet
-            return time.monotonic() - started
-        time.sleep(0.05)
-    raise TimeoutError(f"not in sync after {timeout_s} s: {in_sync_of(bootstrap, topic)}")
+    wait_until(
+        lambda: {len(isr) for isr in in_sync_of(bootstrap, topic).values()} == {replicas},  # empty if the topic is not known yet
+        lambda: f"{replicas} replicas in sync; the ISRs are {in_sync_of(bootstrap, topic)}",
+        timeout_s=timeout_s,
+        raises=TimeoutError,
+    )
+    return time.monotonic() - started

@@ -5,7 +5,8 @@ from collections.abc import Iterator
 import pytest
 
 from quorumlog.local.controls import Controls
-from tests.cluster.raw import RawConnection, create, eventually, fetch, to_leader
+from tests.cluster.raw import RawConnection, create, fetch, to_leader
+from tests.support.waiting import wait_until
 
 
 @pytest.fixture
@@ -23,4 +24,4 @@ def leader(cluster: Controls, topic: str) -> Iterator[RawConnection]:
 
 
 def wait_committed(node: RawConnection, topic: str, offset: int) -> None:
-    eventually(lambda: fetch(node, topic, 0).high_watermark >= offset)
+    wait_until(lambda: fetch(node, topic, 0).high_watermark >= offset)

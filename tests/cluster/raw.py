@@ -10,9 +10,9 @@ import socket
 import ssl
 import struct
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from types import TracebackType
-from typing import Any, Self, TypeVar
+from typing import Any, Self
 
 from quorumlog.testing import LocalCluster
 from quorumlog.wire.batches import read_header
@@ -22,13 +22,13 @@ from quorumlog.wire.errors import ErrorCode
 from quorumlog.wire.headers import RequestHeader, encode_request_header, read_response_header
 from quorumlog.wire.ids import NO_TOPIC_ID
 from quorumlog.wire.records.record import Record, build_batch, iterate_records
+from tests.support.waiting import wait_until
 
 KEYS = {api_name(key): key for key in known_apis()}
 SIZE = struct.Struct(">i")
 TIMEOUT_S = 20.0
 ALL, LEADER, NONE = -1, 1, 0
 MEGABYTE = 1 << 20
-T = TypeVar("T")
 
 
 class RawConnection:
@@ -137,7 +137,7 @@ def create(cluster: LocalCluster, name: str, *, partitions: int = 1, replicas: i
     assert answer.topics[0].error_code == ErrorCode.none, answer.topics[0].error_message
     for one in cluster.nodes:
         address = one.kafka
-        eventually(lambda address=address: describe(address, name).error_code == ErrorCode.none)  # type: ignore[misc]
+        wait_until(lambda address=address: describe(address, name).error_code == ErrorCode.none)  # type: ignore[misc]
     return answer.topics[0]
 
 
@@ -161,7 +161,7 @@ def leader_of(cluster: LocalCluster, topic: str, partition: int = 0) -> int:
                 return told
         return None
 
-    return eventually(leader)
+    return wait_until(leader)
 
 
 def _told_leader(address: str, topic: str, partition: int) -> int | None:
@@ -181,16 +181,6 @@ def other_than(cluster: LocalCluster, *node_ids: int) -> int:
 def to_leader(cluster: LocalCluster, topic: str, partition: int = 0) -> Iterator[RawConnection]:
     with RawConnection(address_of(cluster, leader_of(cluster, topic, partition))) as node:
         yield node
-
-
-def eventually(look: Callable[[], T | None], timeout_s: float = 60.0) -> T:
-    """What `look` returns as soon as that is true."""
-    deadline = time.monotonic() + timeout_s
-    while True:
-        if found := look():
-            return found
-        assert time.monotonic() < deadline, f"not within {timeout_s} s"
-        time.sleep(0.02)
 
 
 # --- records

@@ -7,6 +7,7 @@ from typing import TypeVar
 
 from quorumlog.testing import LocalCluster
 from quorumlog.wire.batches import BatchHeader, read_header
+from tests.support.waiting import wait_until
 
 T = TypeVar("T")
 
@@ -56,9 +57,10 @@ def wait_equal(
 
 
 def _wait_equal(directories: list[Path], topic: str, partition: int, deadline: float) -> bytes:
-    while True:
+    def equal_logs() -> list[bytes]:
         logs = [log_bytes(directory, topic, partition) for directory in directories]
-        if all(log == logs[0] for log in logs):
-            return logs[0]
-        assert time.monotonic() < deadline, f"{topic}-{partition} differs: {[len(log) for log in logs]} bytes"
-        time.sleep(0.05)
+        assert all(log == logs[0] for log in logs), f"they have {[len(log) for log in logs]} bytes"
+        return logs
+
+    what = f"the replicas of {topic}-{partition} are equal"
+    return wait_until(equal_logs, what, timeout_s=deadline - time.monotonic(), retry_on=AssertionError)[0]

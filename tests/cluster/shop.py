@@ -23,6 +23,7 @@ from confluent_kafka import Consumer, TopicPartition
 from quorumlog.connect import outbox
 from quorumlog.connect.outbox.database import DatabaseError, OutboxDatabase
 from tests.support.databases import PostgresServer
+from tests.support.waiting import wait_until
 
 TIMEOUT_S = 60.0
 
@@ -107,13 +108,12 @@ class Shop:
 
     def _working_relay(self) -> int:
         """Its process id. One that has ended does not work, though its name is still in the table."""
-        deadline = time.monotonic() + TIMEOUT_S
-        while time.monotonic() < deadline:
+
+        def working_relay() -> int | None:
             pid = int(self.wait_for("relay").split(":")[1])
-            if any(relay.pid == pid and relay.poll() is None for relay in self._relays):
-                return pid
-            time.sleep(0.05)
-        raise TimeoutError("no relay works")
+            return pid if any(relay.pid == pid and relay.poll() is None for relay in self._relays) else None
+
+        return wait_until(working_relay, "a relay works", timeout_s=TIMEOUT_S)
 
     def __enter__(self) -> Self:
         return self
@@ -127,14 +127,19 @@ class Shop:
 
     def wait_for(self, field: str, value: object = None) -> str:
         """The field of the outbox's status, as soon as it is this value, or any other than None."""
-        deadline = time.monotonic() + TIMEOUT_S
-        while time.monotonic() < deadline:
-            with contextlib.suppress(DatabaseError):  # of a connection that a crash has ended
-                found = self._database.status()[field]
-                if found == value if value is not None else found is not None:
-                    return str(found)
-            time.sleep(0.05)
-        raise TimeoutError(f"{field}: {self._database.status()}")
+
+        def matching_status():
+            status = self._database.status()
+            matches = status[field] is not None if value is None else status[field] == value
+            return status if matches else None
+
+        status = wait_until(
+            matching_status,
+            lambda: f"{field}: {self._database.status()}",
+            timeout_s=TIMEOUT_S,
+            retry_on=DatabaseError,  # of a connection that a crash has ended
+        )
+        return str(status[field])
 
     def expected(self) -> dict[str, list[int]]:
         with psycopg.connect(self._postgres.url) as connection:

@@ -2,9 +2,9 @@
 
 from quorumlog.admin import Admin
 from quorumlog.coordinators.groups.streams.tasks import NO_TASKS, tasks_body
-from tests.clients.stage import eventually
 from tests.coordinators.streams.stage import HEARTBEAT, joining, part
 from tests.local.memory.client import Client
+from tests.support.waiting import wait_until
 from tests.web.shop import write
 
 
@@ -30,4 +30,4 @@ def start_application(cluster, group):
                 epochs[member] = heartbeat(cluster, body).member_epoch
             return admin.groups.describe(group).state == "stable"
 
-        eventually(is_stable, f"group {group} is stable")
+        wait_until(is_stable, f"group {group} is stable", timeout_s=90)

@@ -25,8 +25,9 @@ from confluent_kafka.schema_registry.error import SchemaRegistryError
 
 from quorumlog.cli.main import quorumlog
 from tests.cluster.listeners import ListenersCluster, cluster_with
-from tests.cluster.raw import bugs_in, eventually
+from tests.cluster.raw import bugs_in
 from tests.support.events import create_topic
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.process
 
@@ -118,7 +119,7 @@ def test_who_may_write_to_a_topic_may_register_its_schemas(cluster: ListenersClu
         client.register_schema("accounts-value", schema)
     assert (refused.value.http_status_code, refused.value.error_code) == (403, 40301)
     assert acls("create", "--user", "alice", "--operation", "write", "--resource", "topic:accounts").exit_code == 0
-    eventually(lambda: client.get_subjects() == ["accounts-value"])
+    wait_until(lambda: client.get_subjects() == ["accounts-value"])
     assert client.register_schema("accounts-value", schema) == 1
     with pytest.raises(SchemaRegistryError) as refused:
         SchemaRegistryClient({"url": f"http://alice:wrong@{address}"}).get_subjects()

@@ -23,7 +23,6 @@ from tests.cluster.raw import (
     bugs_in,
     create,
     describe,
-    eventually,
     fetch,
     leader_of,
     other_than,
@@ -32,6 +31,7 @@ from tests.cluster.raw import (
     to_leader,
     values_of,
 )
+from tests.support.waiting import wait_until
 
 TOPIC, BROKER, GROUP = 2, 4, 32
 SET, DELETE, APPEND, SUBTRACT = 0, 1, 2, 3
@@ -427,7 +427,7 @@ def test_retention_follows_its_setting(cluster: Cluster) -> None:
         time.sleep(0.5)
         assert list_offsets(node, "fading", EARLIEST).offset == 0
         alter(node, "fading", ("retention.ms", SET, "60000"))
-        eventually(lambda: list_offsets(node, "fading", EARLIEST).offset == 1)
+        wait_until(lambda: list_offsets(node, "fading", EARLIEST).offset == 1)
         produce_values(node, "fading", b"new")
         time.sleep(0.5)
         assert list_offsets(node, "fading", EARLIEST).offset == 1
@@ -440,13 +440,13 @@ def test_the_least_in_sync_set_follows_its_setting(cluster: Cluster) -> None:
     down = other_than(cluster, leader_of(cluster, "insync"))
     cluster.kill(down)
     with to_leader(cluster, "insync") as node:
-        eventually(lambda: len(describe(cluster.nodes[node_index(cluster, down)].kafka, "insync").partitions[0].isr_nodes) == 2)
+        wait_until(lambda: len(describe(cluster.nodes[node_index(cluster, down)].kafka, "insync").partitions[0].isr_nodes) == 2)
         assert produce(node, "insync", batch(b"two are enough")).error_code == ErrorCode.none
         assert alter(node, "insync", ("min.insync.replicas", SET, "3")).error_code == ErrorCode.none
         assert produce(node, "insync", batch(b"too few")).error_code == ErrorCode.not_enough_replicas
         assert produce(node, "insync", batch(b"one asked"), acks=1).error_code == ErrorCode.none
         cluster.start(down)
-        eventually(lambda: produce(node, "insync", batch(b"three")).error_code == ErrorCode.none)
+        wait_until(lambda: produce(node, "insync", batch(b"three")).error_code == ErrorCode.none)
 
 
 def node_index(cluster: Cluster, down: int) -> int:
@@ -462,7 +462,7 @@ def test_a_compacted_topic_names_the_records_that_it_cannot_take(cluster: Cluste
         refused = produce(node, "compacted", keyless)
         assert (refused.error_code, [one.batch_index for one in refused.record_errors]) == (ErrorCode.invalid_record, [1])
         assert produce(node, "compacted", build_batch([Record(key=b"k", value=b"v")])).error_code == ErrorCode.none
-        eventually(lambda: fetch(node, "compacted", 0).records)
+        wait_until(lambda: fetch(node, "compacted", 0).records)
         header = read_header(fetch(node, "compacted", 0).records)
         assert header.compression == Compression.ZSTD
 
@@ -522,7 +522,7 @@ def test_every_node_tells_how_the_quorum_stands(cluster: Cluster, node: RawConne
         topics = node.ask("describe_quorum", 2, topics=wanted).topics
         return next((one for topic in topics for one in topic.partitions if one.error_code == ErrorCode.none), None)
 
-    seen = eventually(outside_of_an_election)
+    seen = wait_until(outside_of_an_election)
     assert seen.leader_id in (1, 2, 3)
     assert [voter.replica_id for voter in seen.current_voters] == [1, 2, 3]
     assert max(voter.log_end_offset for voter in seen.current_voters) >= seen.high_watermark > 0
@@ -723,9 +723,9 @@ def test_epochs_over_a_change_of_leader(cluster: Cluster) -> None:
         produce_values(node, "moved", b"one", b"two")
     before = describe(address_of(cluster, old), "moved").partitions[0].leader_epoch
     cluster.restart(old)
-    eventually(lambda: leader_of(cluster, "moved") != old)
+    wait_until(lambda: leader_of(cluster, "moved") != old)
     with to_leader(cluster, "moved") as node:
-        eventually(lambda: produce(node, "moved", batch(b"three")).error_code == ErrorCode.none)
+        wait_until(lambda: produce(node, "moved", batch(b"three")).error_code == ErrorCode.none)
         answer = end_of_epoch(node, "moved", before)
         assert (answer.leader_epoch, answer.end_offset) == (before, 2)
         assert end_of_epoch(node, "moved", before, current=before).error_code == ErrorCode.fenced_leader_epoch

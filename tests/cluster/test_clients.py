@@ -13,8 +13,9 @@ from quorumlog.testing import Cluster
 from quorumlog.wire.errors import ErrorCode
 from tests.cluster.leaders import STEADY, busiest_leader
 from tests.cluster.libraries import BEGINNING, END, LIBRARIES, KafkaPython, Library, Message, Refused
-from tests.cluster.raw import RawConnection, bugs_in, create, eventually, leader_of
+from tests.cluster.raw import RawConnection, bugs_in, create, leader_of
 from tests.support.events import create_topic
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
 
@@ -149,19 +150,19 @@ def test_topics_are_made_shown_grown_and_deleted(library: Library) -> None:
     """The whole life of a topic; what is wrong is refused with Kafka's code."""
     name = f"life-{type(library).__name__}"
     library.create_topic(name, 2, 3, {"retention.ms": "123456"})
-    eventually(lambda: library.topics().get(name) == 2)
+    wait_until(lambda: library.topics().get(name) == 2)
     with pytest.raises(Refused) as refused:
         library.create_topic(name, 2, 3, {})
     assert refused.value.code == ErrorCode.topic_already_exists
     assert library.configs(name)["retention.ms"] == "123456"
     library.grow_topic(name, 5)
-    eventually(lambda: library.topics().get(name) == 5)
+    wait_until(lambda: library.topics().get(name) == 5)
     with pytest.raises(Refused) as refused:
         library.grow_topic(name, 3)
     assert refused.value.code == ErrorCode.invalid_partitions
     assert library.produce(name, [Message(b"x", partition=4)]) == [(4, 0)]
     library.delete_topic(name)
-    eventually(lambda: name not in library.topics())
+    wait_until(lambda: name not in library.topics())
     with pytest.raises(Refused) as refused:
         library.delete_topic(name)
     assert refused.value.code == ErrorCode.unknown_topic_or_partition
@@ -196,7 +197,7 @@ def test_settings_are_described_and_altered(library: Library, cluster: Cluster, 
             library.set_config(topic, "max.message.bytes", "2000")
         return
     library.set_config(topic, "max.message.bytes", "2000")
-    eventually(lambda: all(setting_at(node.kafka, topic, "max.message.bytes") == "2000" for node in cluster.nodes))
+    wait_until(lambda: all(setting_at(node.kafka, topic, "max.message.bytes") == "2000" for node in cluster.nodes))
     with pytest.raises(Refused) as refused:
         library.set_config(topic, "max.message.bytes", "many")
     assert refused.value.code == ErrorCode.invalid_config
@@ -222,7 +223,7 @@ def test_a_topic_is_born_when_it_is_needed(library: Library) -> None:
     """Producing to an unknown topic creates it, with the cluster's number of partitions."""
     name = f"born-{type(library).__name__}"
     assert library.produce(name, [Message(b"first")]) == [(0, 0)]
-    assert eventually(lambda: library.topics().get(name)) == 2
+    assert wait_until(lambda: library.topics().get(name)) == 2
     assert library.consume(name, BEGINNING, 1)[0][1].value == b"first"
 
 
@@ -254,7 +255,7 @@ def test_a_leader_dies_under_a_producer_and_a_consumer(cluster: Cluster, connect
         number += len(messages)
     killer.join()
     cluster.start(victim)
-    eventually(lambda: len({(partition, offset) for partition, offset, _ in found}) >= len(sent))
+    wait_until(lambda: len({(partition, offset) for partition, offset, _ in found}) >= len(sent))
     stop.set()
     reader.join(30)
     assert not reader.is_alive()

@@ -14,7 +14,6 @@ from tests.cluster.raw import (
     address_of,
     create,
     describe,
-    eventually,
     fetch,
     fetch_body,
     other_than,
@@ -22,6 +21,7 @@ from tests.cluster.raw import (
     to_leader,
     values_of,
 )
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
 
@@ -65,7 +65,7 @@ def lasting_leader(cluster: Cluster, topic: str) -> int:
         partition = describe(address_of(cluster, 1), topic).partitions[0]
         return partition.leader_id if partition.leader_id == partition.replica_nodes[0] else None
 
-    return eventually(leader)
+    return wait_until(leader)
 
 
 def test_the_leader_names_the_replica_and_the_replica_answers(cluster: Cluster) -> None:
@@ -75,10 +75,10 @@ def test_the_leader_names_the_replica_and_the_replica_answers(cluster: Cluster) 
     follower = other_than(cluster, leader)
     with to_leader(cluster, "near") as node, RawConnection(address_of(cluster, follower)) as other:
         produce_values(node, "near", b"0", b"1")
-        eventually(lambda: fetch(node, "near", 0, rack_id=f"rack-{follower}").preferred_read_replica == follower)
+        wait_until(lambda: fetch(node, "near", 0, rack_id=f"rack-{follower}").preferred_read_replica == follower)
         assert not fetch(node, "near", 0, rack_id=f"rack-{follower}").records
         assert fetch(node, "near", 0, rack_id=f"rack-{leader}").records
-        eventually(lambda: values_of(fetch(other, "near", 0).records) == [(0, b"0"), (1, b"1")])
+        wait_until(lambda: values_of(fetch(other, "near", 0).records) == [(0, b"0"), (1, b"1")])
         other.send("fetch", 12, **fetch_body("near", 2, max_wait_ms=20_000))
         produce_values(node, "near", b"2")
         assert values_of(other.receive().responses[0].partitions[0].records) == [(2, b"2")]
@@ -92,7 +92,7 @@ def test_a_consumer_moves_there_and_back(cluster: Cluster) -> None:
     with to_leader(cluster, "moved") as node, reader(cluster, "moved", f"rack-{follower}") as consumer:
         produce_values(node, "moved", *(b"%d" % i for i in range(10)))
         found = values(consumer, 10)
-        eventually(lambda: fetches_of(cluster, follower, "moved"))
+        wait_until(lambda: fetches_of(cluster, follower, "moved"))
         produce_values(node, "moved", *(b"%d" % i for i in range(10, 20)))
         found += values(consumer, 10)
         cluster.kill(follower)
@@ -109,9 +109,9 @@ def test_the_preferred_replica_leads_again(cluster: Cluster) -> None:
     assert describe(address_of(cluster, preferred), "preferred").partitions[0].replica_nodes[0] == preferred
     cluster.kill(preferred)
     other = address_of(cluster, other_than(cluster, preferred))
-    eventually(lambda: describe(other, "preferred").partitions[0].leader_id not in (preferred, -1))
+    wait_until(lambda: describe(other, "preferred").partitions[0].leader_id not in (preferred, -1))
     cluster.start(preferred)
-    eventually(lambda: describe(other, "preferred").partitions[0].leader_id == preferred)
+    wait_until(lambda: describe(other, "preferred").partitions[0].leader_id == preferred)
     with RawConnection(address_of(cluster, preferred)) as node:
         resources = [{"resource_type": 4, "resource_name": str(preferred), "configuration_keys": None}]
         described = node.ask("describe_configs", 4, resources=resources).results[0].configs

@@ -1,7 +1,5 @@
 """A node that dies while its compacting process works: the process goes with it, and the next node finds the log as it was."""
 
-import time
-from collections.abc import Callable
 from pathlib import Path
 
 import psutil
@@ -12,6 +10,7 @@ from quorumlog.admin import Admin
 from quorumlog.admin.configs import Resource
 from quorumlog.testing import LocalCluster
 from tests.support.events import create_topic, place_of
+from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
 
@@ -29,18 +28,18 @@ def test_kill_9_in_the_middle_of_a_compaction_costs_nothing(tmp_path: Path) -> N
         create_topic(cluster.bootstrap_servers, TOPIC, partitions=1, replicas=1, config=policy)
         last = _fill(cluster.bootstrap_servers)
         data = cluster.nodes[0].data_dir
-        _eventually(lambda: bool(list(data.glob("logs/*/*.cleaned"))))
+        wait_until(lambda: bool(list(data.glob("logs/*/*.cleaned"))), timeout_s=90)
         (child,) = psutil.Process(cluster.pid(1)).children()
         cluster.kill(1)
-        _eventually(lambda: _has_ended(child))
+        wait_until(lambda: _has_ended(child), timeout_s=90)
         logged = len(cluster.log(1))  # a compaction of the first segments may have finished before the kill
         cluster.start(1)
         _set_rate(cluster, "1e12")
-        _eventually(lambda: f"{TOPIC}-0: compacted up to" in cluster.log(1)[logged:])
+        wait_until(lambda: f"{TOPIC}-0: compacted up to" in cluster.log(1)[logged:], timeout_s=90)
         found, count = _read(cluster.bootstrap_servers)
         assert found == last
         assert count < RECORDS / 2
-        _eventually(lambda: not list(data.glob("logs/*/*.cleaned")))  # a further compaction may be running
+        wait_until(lambda: not list(data.glob("logs/*/*.cleaned")), timeout_s=90)  # a further compaction may be running
 
 
 def _has_ended(process: psutil.Process) -> bool:
@@ -77,13 +76,6 @@ def _read(bootstrap: str) -> tuple[dict[bytes, bytes], int]:
             count, offset = count + 1, place_of(message)[1]
     consumer.close()
     return found, count
-
-
-def _eventually(is_so: Callable[[], bool], timeout_s: float = 90.0) -> None:
-    deadline = time.monotonic() + timeout_s
-    while not is_so():
-        assert time.monotonic() < deadline
-        time.sleep(0.05)
 
 
 def _set_rate(cluster: LocalCluster, rate: str) -> None:

@@ -17,9 +17,10 @@ from quorumlog.wire.batches import check_crc
 from quorumlog.wire.errors import ErrorCode
 from tests.cluster.leaders import STEADY, in_sync_of, leaders_of, metric, wait_in_sync
 from tests.cluster.production import ConfluentClient, produce_through
-from tests.cluster.raw import RawConnection, address_of, describe, eventually, fetch, leader_of, values_of
+from tests.cluster.raw import RawConnection, address_of, describe, fetch, leader_of, values_of
 from tests.cluster.segments import batches, segment_files, wait_equal
 from tests.support.events import Found, Promises, create_topic, judge, made_up, numbered, produce_all, read_all
+from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
 
@@ -61,7 +62,7 @@ def check_healed(cluster: LocalCluster, promises: Promises) -> None:
         values_of(batch)  # raises if a batch does not parse
         assert header.size == len(batch)
     for node in cluster.nodes:
-        eventually(partial(has_no_damage, node.http))
+        wait_until(partial(has_no_damage, node.http))
     found: list[Found] = read_all(cluster.bootstrap_servers, TOPIC)
     assert judge(promises, found).is_clean
     assert len(found) == len(promises.acknowledged)
@@ -106,8 +107,8 @@ def read_until_repaired(cluster: LocalCluster, node_id: int, offset: int) -> Non
             check_crc(batch, header)
         return bool(answer.records)
 
-    eventually(is_served)
-    eventually(lambda: is_repaired(cluster, node_id, offset))
+    wait_until(is_served)
+    wait_until(lambda: is_repaired(cluster, node_id, offset))
 
 
 def test_damage_of_a_running_leader() -> None:
@@ -130,11 +131,11 @@ def test_damage_of_a_running_follower() -> None:
         promises = fill(cluster)
         leader, damaged, third = replica_order(cluster)
         assert leaders_of(cluster.bootstrap_servers, TOPIC)[0] == leader
-        eventually(partial(knows_all_committed, cluster, third))  # alone in sync, it could not raise the high watermark
+        wait_until(partial(knows_all_committed, cluster, third))  # alone in sync, it could not raise the high watermark
         offset = flip(data_dir(cluster, damaged), 1)
         cluster.kill(leader)
         witness = address_of(cluster, third)
-        eventually(lambda: leader_of(cluster, TOPIC) == damaged)  # until it knows that, it refuses without reading
+        wait_until(lambda: leader_of(cluster, TOPIC) == damaged)  # until it knows that, it refuses without reading
         read_until_repaired(cluster, damaged, offset)
         assert judge(promises, read_all(witness, TOPIC)).is_clean
         cluster.start(leader)
@@ -148,7 +149,7 @@ def test_damage_that_no_client_meets() -> None:
         promises = fill(cluster)
         _, damaged, _ = replica_order(cluster)
         offset = flip(data_dir(cluster, damaged), 0)
-        eventually(lambda: is_repaired(cluster, damaged, offset))
+        wait_until(lambda: is_repaired(cluster, damaged, offset))
         check_healed(cluster, promises)
         http = cluster.nodes[damaged - 1].http
         assert metric(http, "quorumlog_scrub_damaged_total") == 1
@@ -182,10 +183,10 @@ def find_by_reading(cluster: LocalCluster, damaged: int, offset: int) -> None:
     """Make the damaged replica, which is next in line, the leader, and read there."""
     leader = leader_of(cluster, TOPIC)
     cluster.kill(leader)
-    eventually(lambda: leader_of(cluster, TOPIC) == damaged)  # until it knows that, it refuses without reading
+    wait_until(lambda: leader_of(cluster, TOPIC) == damaged)  # until it knows that, it refuses without reading
     read_until_repaired(cluster, damaged, offset)
     cluster.start(leader)
-    eventually(lambda: f"{TOPIC}-0 is damaged at offset {offset}" in cluster.log(damaged))
+    wait_until(lambda: f"{TOPIC}-0 is damaged at offset {offset}" in cluster.log(damaged))
 
 
 def test_damage_under_production() -> None:
@@ -196,7 +197,7 @@ def test_damage_under_production() -> None:
 
         def rot() -> None:
             leader = leaders_of(cluster.bootstrap_servers, TOPIC)[0]
-            eventually(lambda: len(segment_files(data_dir(cluster, leader), TOPIC, 0)) > 2)
+            wait_until(lambda: len(segment_files(data_dir(cluster, leader), TOPIC, 0)) > 2)
             offset = flip(data_dir(cluster, leader), 0)
             read_until_repaired(cluster, leader, offset)
             cluster.settled()
@@ -215,7 +216,7 @@ def test_a_replaced_disk_is_a_new_one() -> None:
         create_topic(cluster.bootstrap_servers, TOPIC, partitions=8)
 
         def replace_disk() -> None:
-            eventually(lambda: 4 in leaders_of(cluster.bootstrap_servers, TOPIC).values())
+            wait_until(lambda: 4 in leaders_of(cluster.bootstrap_servers, TOPIC).values())
             cluster.kill(4)
             shutil.rmtree(data_dir(cluster, 4))
             format_again(cluster, 4)
@@ -231,7 +232,7 @@ def test_a_replaced_disk_is_a_new_one() -> None:
         for partition, isr in in_sync_of(cluster.bootstrap_servers, TOPIC).items():
             assert len(isr) == 3
             wait_equal(cluster, TOPIC, [partition], isr)
-        eventually(lambda: 4 in leaders_of(cluster.bootstrap_servers, TOPIC).values())
+        wait_until(lambda: 4 in leaders_of(cluster.bootstrap_servers, TOPIC).values())
 
 
 def format_again(cluster: LocalCluster, node_id: int) -> None:

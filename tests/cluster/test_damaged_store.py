@@ -10,9 +10,9 @@ from confluent_kafka import Consumer, Producer, TopicPartition
 from quorumlog.admin.client import Admin
 from quorumlog.admin.diagnosis.health import check_health
 from quorumlog.testing import LocalCluster, LocalClusterError
-from tests.cluster.raw import eventually
 from tests.node.storage.test_rebuild import DAMAGES, flip
 from tests.support.events import create_topic
+from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
 
@@ -76,4 +76,4 @@ def test_a_voter_rejoins_and_its_only_replicas_can_be_elected():
         cluster.start(node.node_id)
         quorumlog("topics", "elect", "alone:0", "--unclean", "--yes", "-b", cluster.bootstrap_servers)
         assert (read(cluster, "shared", 1), read(cluster, "alone", 1)) == ([b"a"], [b"b"])
-        eventually(lambda: check_health(admin).healthy)
+        wait_until(lambda: check_health(admin).healthy)

@@ -24,7 +24,6 @@ from tests.cluster.raw import (
     bugs_in,
     create,
     describe,
-    eventually,
     fetch,
     fetch_body,
     framed,
@@ -36,6 +35,7 @@ from tests.cluster.raw import (
     to_leader,
     values_of,
 )
+from tests.support.waiting import wait_until
 
 __all__ = ["leader", "topic"]  # fixtures
 
@@ -235,7 +235,7 @@ def test_an_answer_is_shared_by_its_partitions(cluster: Cluster) -> None:
         node.ask("create_topics", 7, topics=[new], timeout_ms=10_000)
         one = batch(b"x" * 1000)
         for partition in (0, 0, 1, 1):
-            eventually(lambda partition=partition: not produce(node, "shared", one, partition=partition).error_code)  # type: ignore[misc]
+            wait_until(lambda partition=partition: not produce(node, "shared", one, partition=partition).error_code)  # type: ignore[misc]
         wanted = fetch_body("shared", 0)["topics"][0]["partitions"][0]
         body = fetch_body("shared", 0, max_bytes=len(one) * 3)
         body["topics"][0]["partitions"] = [wanted | {"partition": 1}, wanted]
@@ -296,7 +296,7 @@ def test_what_is_not_committed_is_not_read(cluster: Cluster, topic: str) -> None
                 cluster.resume(other)
         cluster.wait_ready()
     with to_leader(cluster, topic) as node:
-        eventually(lambda: produce(node, topic, batch(b"after")).error_code == ErrorCode.none)
+        wait_until(lambda: produce(node, topic, batch(b"after")).error_code == ErrorCode.none)
 
 
 # --- epochs and leaders
@@ -356,7 +356,7 @@ def test_a_change_of_leader_under_a_waiting_fetch(cluster: Cluster, topic: str) 
         stopping.join()
     cluster.start(old)
     with to_leader(cluster, topic) as node:
-        eventually(lambda: produce(node, topic, batch(b"2")).error_code == ErrorCode.none)
+        wait_until(lambda: produce(node, topic, batch(b"2")).error_code == ErrorCode.none)
         now = describe(address_of(cluster, leader_of(cluster, topic)), topic).partitions[0].leader_epoch
         assert now > before
         assert fetch(node, topic, 0, current_leader_epoch=before).error_code == ErrorCode.fenced_leader_epoch

@@ -14,8 +14,8 @@ from confluent_kafka.admin import AdminClient
 from quorumlog.testing import LocalCluster
 from tests.cluster.images import Images
 from tests.cluster.leaders import metric
-from tests.cluster.raw import eventually
 from tests.support.events import create_topic
+from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.process, pytest.mark.slow, pytest.mark.needs("mounts"), pytest.mark.timeout(240)]
 
@@ -63,7 +63,7 @@ def test_producers_wait_for_room_and_lose_nothing(cluster: LocalCluster) -> None
         producer.poll(0.05)
     for local in cluster.nodes:  # a follower with a few more free blocks than its full leader would never fill up
         (local.data_dir / "ballast").write_bytes(bytes(4 << 20))
-    eventually(lambda: all(is_low(cluster, node) for node in NODES))
+    wait_until(lambda: all(is_low(cluster, node) for node in NODES))
     producer.produce("events", b"waits for room", on_delivery=on_delivery)
     sent += 1
     assert runs(cluster)

@@ -6,8 +6,9 @@ from confluent_kafka import Consumer, Producer, TopicPartition
 from quorumlog.testing import LocalCluster
 from quorumlog.wire.batches import CONTROL
 from tests.cli.test_share_groups import run
-from tests.cluster.raw import bugs_in, eventually
+from tests.cluster.raw import bugs_in
 from tests.cluster.segments import batches, segment_files
+from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
 
@@ -32,7 +33,7 @@ def test_giving_up_a_range_with_an_abort_marker():
                 producer.produce("orders", value)
                 producer.flush(30)
             (producer.abort_transaction if len(values) > 1 else producer.commit_transaction)(30)
-        eventually(lambda: len(list(batches(segment_files(cluster.nodes[0].data_dir, "orders", 0)[0].read_bytes()))) == 7)
+        wait_until(lambda: len(list(batches(segment_files(cluster.nodes[0].data_dir, "orders", 0)[0].read_bytes()))) == 7)
         assert "no replica of orders reports" in run(cluster, "partitions", "give-up", "orders")
         destroy_abort_marker_and_batch_before(cluster.nodes[0].data_dir)
 

@@ -16,8 +16,9 @@ from tests.cluster.group_member import MemberConfig
 from tests.cluster.group_rewinder import ConfluentRewinder, KafkaPythonRewinder, Rewinder, read
 from tests.cluster.group_stage import Load, Members, begin_at_zero, coordinator_of
 from tests.cluster.leaders import wait_in_sync
-from tests.cluster.raw import RawConnection, address_of, eventually
+from tests.cluster.raw import RawConnection, address_of
 from tests.support.events import create_topic
+from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
 
@@ -177,7 +178,7 @@ def test_ten_groups_that_rewind_do_not_disturb_each_other(cluster: LocalCluster)
 
     cluster.kill(1)
     for index in range(GROUPS):
-        eventually(partial(_is_loaded, cluster, f"rewinder-{index}"))
+        wait_until(partial(_is_loaded, cluster, f"rewinder-{index}"))
     assert {index: _committed(bootstrap, index) for index in range(GROUPS)} == {index: [index, index] for index in range(GROUPS)}
     cluster.start(1)
 

@@ -20,13 +20,13 @@ from tests.cluster.raw import (
     batch,
     bugs_in,
     create,
-    eventually,
     fetch_body,
     framed,
     produce_body,
     request_frame,
     to_leader,
 )
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
 
@@ -132,7 +132,7 @@ def test_more_connections_than_are_allowed(cluster: Cluster) -> None:
             return bool(connection.ask("api_versions", 0).api_keys)
         return False
 
-    assert eventually(finds_room)
+    assert wait_until(finds_room)
 
 
 def test_connections_that_come_and_go(cluster: Cluster, topic: str) -> None:

@@ -13,7 +13,6 @@ from tests.cluster.raw import (
     batch,
     bugs_in,
     create,
-    eventually,
     fetch,
     leader_of,
     produce,
@@ -22,6 +21,7 @@ from tests.cluster.raw import (
     to_leader,
     values_of,
 )
+from tests.support.waiting import wait_until
 
 SEQUENCE_MAX = 2**31 - 1
 
@@ -81,7 +81,7 @@ class Producer:
                 return None
             return None if found[0] in moved else found
 
-        return eventually(attempt)
+        return wait_until(attempt)
 
 
 def stored(node: RawConnection, topic: str) -> list[tuple[int, bytes | None]]:
@@ -287,7 +287,7 @@ def test_a_restarted_replica_that_leads_again_knows_its_producers(cluster: Clust
     cluster.start(first)
     cluster.wait_ready()
     second = leader_of(cluster, topic)
-    eventually(lambda: producer.send_when_led(cluster, 3) == (ErrorCode.none, 3) and first in in_sync(cluster, topic))
+    wait_until(lambda: producer.send_when_led(cluster, 3) == (ErrorCode.none, 3) and first in in_sync(cluster, topic))
     cluster.kill(second)
     try:
         assert producer.send_when_led(cluster, 2) == (ErrorCode.none, 2)

@@ -13,9 +13,9 @@ import yaml
 from confluent_kafka import Consumer, Producer
 
 from quorumlog.testing import LocalCluster
-from tests.clients.stage import eventually
 from tests.node.telemetry.test_monitoring import RULES
 from tests.streams.pipelines.workers import free_port
+from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.process, pytest.mark.needs("promtool")]
 
@@ -66,7 +66,9 @@ def test_the_alert_fires_for_a_stopped_consumer_and_ends_when_it_resumes(tmp_pat
     with LocalCluster(nodes=3) as cluster, free_port() as port, prometheus(cluster, tmp_path, port) as query:
 
         def expect(*, lag, alerts):
-            eventually(lambda: (query("quorumlog_group_lag_records"), query(FIRING)) == ([lag], alerts), f"a lag of {lag}", 60)
+            wait_until(
+                lambda: (query("quorumlog_group_lag_records"), query(FIRING)) == ([lag], alerts), f"a lag of {lag}", timeout_s=60
+            )
 
         cluster.create_topic("orders", partitions=3)
         send(cluster, age_s=0)

@@ -9,8 +9,8 @@ from confluent_kafka import Producer
 from quorumlog.admin.client import Admin
 from quorumlog.admin.diagnosis.health import check_health
 from quorumlog.testing import LocalCluster
-from tests.cluster.raw import eventually
 from tests.support.events import create_topic
+from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
 
@@ -36,9 +36,9 @@ def test_health_reports_the_loss_until_the_operator_accepts_it():
         (node.data_dir / "journal").write_bytes(bytes(1 << 16))
 
         cluster.start(node.node_id)
-        eventually(lambda: any("leads 1 damaged partition" in reason for reason in check_health(admin).reasons))
+        wait_until(lambda: any("leads 1 damaged partition" in reason for reason in check_health(admin).reasons))
         cluster.stop(node.node_id)
         subprocess.run([sys.executable, "-m", "quorumlog.node", "rebuild", "--data-dir", node.data_dir], check=True, timeout=60)
         cluster.start(node.node_id)
         assert offset_of_new_record(cluster) == 1
-        eventually(lambda: check_health(admin).healthy)
+        wait_until(lambda: check_health(admin).healthy)

@@ -13,8 +13,8 @@ from confluent_kafka.admin import AdminClient, NewTopic
 
 from quorumlog.testing import LocalCluster
 from tests.cluster.leaders import wait_in_sync
-from tests.cluster.raw import eventually
 from tests.support.events import judge, made_up, numbered, produce_all, read_all
+from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
 
@@ -63,7 +63,7 @@ def test_a_replaced_disk_and_a_voter_that_was_away_lose_nothing() -> None:
         replace_disk(cluster, 1)
         cluster.start(1, wait=False)
         cluster.start(3, wait=False)
-        eventually(lambda: "does not count" in unreadiness(cluster, 1), timeout_s=60)
+        wait_until(lambda: "does not count" in unreadiness(cluster, 1), timeout_s=60)
         cluster.start(2, wait=False)
         cluster.wait_ready(timeout_s=120)
         wait_in_sync(cluster.bootstrap_servers, TOPIC, replicas=2)

@@ -22,7 +22,8 @@ from tests.cluster.raw import (
     bugs_in,
     produce_values,
 )
-from tests.tiering.shop import QUICK, TIERED, until, write
+from tests.support.waiting import wait_until
+from tests.tiering.shop import QUICK, TIERED, write
 
 __all__ = ["leader", "topic"]  # fixtures
 
@@ -81,7 +82,7 @@ def test_metrics_of_tiers_queues_delays_and_mirrors(tmp_path) -> None:
             write(cluster, "later", [(None, b"reminder")], headers={"deliver-after-ms": delay_ms})
         with closing(ShareConsumer({"bootstrap.servers": servers, "group.id": "workers"})) as worker:
             worker.subscribe(["jobs"])
-            until(lambda: worker.poll(0.1), "a delivery")
+            wait_until(lambda: worker.poll(0.1), "a delivery", timeout_s=90)
             worker.commit_sync(30)
 
             def total(name: str) -> float | None:
@@ -91,7 +92,7 @@ def test_metrics_of_tiers_queues_delays_and_mirrors(tmp_path) -> None:
 
             wanted = {"delays.waiting": 2, "delays.delivered": 1, "remote.failing": 0, "remote.lag": 0, "share.records": 0}
             wanted |= {"mirror.problems": 1, "mirror.stopped.partitions": 0, "mirror.lag": 0, "mirror.lag.records": 0}
-            until(lambda: {name: total(name) for name in wanted} == wanted, "the values")
+            wait_until(lambda: {name: total(name) for name in wanted} == wanted, "the values", timeout_s=90)
             assert all(total(name) for name in ("remote.uploaded", "remote.size", "delays.size", "share.outcomes"))
             missing = {
                 name for name in METRICS if name.startswith(("remote.", "share.", "delays.", "group.lag")) and total(name) is None

@@ -8,9 +8,10 @@ import pytest
 from quorumlog.testing import LocalCluster
 from tests.cluster.leaders import active_controller, in_sync_of, leaders_of, metric, wait_in_sync
 from tests.cluster.production import ConfluentClient, produce_through
-from tests.cluster.raw import create, describe, eventually
+from tests.cluster.raw import create, describe
 from tests.cluster.segments import wait_equal
 from tests.support.events import create_topic, judge, made_up, numbered, read_all
+from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
 
@@ -22,8 +23,8 @@ SETTINGS = {"leader_rebalance_interval_s": 1}
 
 def wait_same_metadata(cluster: LocalCluster) -> None:
     """Every node has applied the same metadata, and says the same of the topic."""
-    eventually(lambda: len({metric(node.http, "quorumlog_metadata_index") for node in cluster.nodes}) == 1)
-    eventually(lambda: len({str(describe(node.kafka, TOPIC)) for node in cluster.nodes}) == 1)
+    wait_until(lambda: len({metric(node.http, "quorumlog_metadata_index") for node in cluster.nodes}) == 1)
+    wait_until(lambda: len({str(describe(node.kafka, TOPIC)) for node in cluster.nodes}) == 1)
 
 
 def test_observers_hold_lead_and_follow() -> None:
@@ -33,7 +34,7 @@ def test_observers_hold_lead_and_follow() -> None:
     with LocalCluster(nodes=4, settings=SETTINGS) as cluster:
         create_topic(cluster.bootstrap_servers, TOPIC, partitions=PARTITIONS)
         rng = random.Random(7)
-        eventually(lambda: set(leaders_of(cluster.bootstrap_servers, TOPIC).values()) == {*VOTERS, *OBSERVERS})
+        wait_until(lambda: set(leaders_of(cluster.bootstrap_servers, TOPIC).values()) == {*VOTERS, *OBSERVERS})
         assert active_controller(cluster) in VOTERS
 
         def healed() -> None:
@@ -44,7 +45,7 @@ def test_observers_hold_lead_and_follow() -> None:
         def observer_dies() -> None:
             cluster.kill(4)
             time.sleep(rng.uniform(0, 1))
-            eventually(lambda: 4 not in leaders_of(cluster.bootstrap_servers, TOPIC).values())
+            wait_until(lambda: 4 not in leaders_of(cluster.bootstrap_servers, TOPIC).values())
             cluster.start(4)
             healed()
 
@@ -53,8 +54,8 @@ def test_observers_hold_lead_and_follow() -> None:
             cluster.kill(victim)
             # Metadata that only the new leader can have committed reaches the observer.
             witness = cluster.nodes[3].kafka
-            eventually(lambda: victim not in leaders_of(witness, TOPIC).values())
-            eventually(lambda: len(set(leaders_of(witness, TOPIC).values())) >= 2)
+            wait_until(lambda: victim not in leaders_of(witness, TOPIC).values())
+            wait_until(lambda: len(set(leaders_of(witness, TOPIC).values())) >= 2)
             cluster.start(victim)
             healed()
 
@@ -73,7 +74,7 @@ def test_observers_hold_lead_and_follow() -> None:
         assert len(found) == count
         for partition, isr in in_sync_of(cluster.bootstrap_servers, TOPIC).items():
             wait_equal(cluster, TOPIC, [partition], isr)
-        eventually(lambda: 4 in leaders_of(cluster.bootstrap_servers, TOPIC).values())
+        wait_until(lambda: 4 in leaders_of(cluster.bootstrap_servers, TOPIC).values())
 
 
 def test_observers_are_never_asked_to_elect() -> None:
@@ -83,12 +84,12 @@ def test_observers_are_never_asked_to_elect() -> None:
         cluster.kill(1)
         cluster.kill(2)
         # A leader that has lost its majority notices that after its election timeout.
-        eventually(lambda: metric(cluster.nodes[2].http, "quorumlog_controller_active") == 0)
+        wait_until(lambda: metric(cluster.nodes[2].http, "quorumlog_controller_active") == 0)
         with pytest.raises(TimeoutError):
             active_controller(cluster, timeout_s=1.5)
         cluster.start(1)
         assert active_controller(cluster) in (1, 3)
-        eventually(lambda: 2 not in leaders_of(cluster.nodes[3].kafka, TOPIC).values())
+        wait_until(lambda: 2 not in leaders_of(cluster.nodes[3].kafka, TOPIC).values())
         cluster.start(2)
         wait_in_sync(cluster.bootstrap_servers, TOPIC)
         wait_same_metadata(cluster)

@@ -9,7 +9,7 @@ import itertools
 import socket
 import threading
 import time
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 
 import pytest
@@ -33,6 +33,7 @@ from tests.cluster.raw import (
     values_of,
 )
 from tests.cluster.segments import wait_equal
+from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
 
@@ -250,10 +251,3 @@ def wait_spread(cluster: LocalCluster) -> None:
             return all(partition.leader_id == partition.replica_nodes[0] for partition in partitions)
 
         wait_until(are_preferred_leaders_known)
-
-
-def wait_until(holds: Callable[[], bool], timeout_s: float = 60.0) -> None:
-    deadline = time.monotonic() + timeout_s
-    while not holds():
-        assert time.monotonic() < deadline, f"not within {timeout_s} s"
-        time.sleep(0.02)

@@ -23,6 +23,7 @@ from tests.cluster.images import Images
 from tests.cluster.leaders import active_controller, busiest_leader, in_sync_of, wait_in_sync
 from tests.cluster.production import ConfluentClient, produce_through
 from tests.support.events import Event, EventProducer, create_topic, judge, made_up, numbered, read_all
+from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.process, pytest.mark.slow, pytest.mark.needs("mounts")]
 
@@ -204,9 +205,8 @@ def test_a_node_whose_disk_fails_stops(images: Images, tmp_path: Path, kind: str
 def wait_in_sync_without(cluster: LocalCluster, gone: int, timeout_s: float = 60.0) -> None:
     """Wait until every partition is led, with the others in sync."""
     others = [node for node in NODES if node != gone]
-    deadline = time.monotonic() + timeout_s
-    while time.monotonic() < deadline:
-        if all(isr == others for isr in in_sync_of(cluster.bootstrap_servers, TOPIC).values()):
-            return
-        time.sleep(0.05)
-    raise TimeoutError(f"in sync are {in_sync_of(cluster.bootstrap_servers, TOPIC)}, not {others}")
+    wait_until(
+        lambda: all(isr == others for isr in in_sync_of(cluster.bootstrap_servers, TOPIC).values()),
+        lambda: f"only {others} are in sync; the ISRs are {in_sync_of(cluster.bootstrap_servers, TOPIC)}",
+        timeout_s=timeout_s,
+    )

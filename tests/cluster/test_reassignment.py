@@ -11,9 +11,10 @@ from quorumlog.testing import LocalCluster
 from quorumlog.wire.errors import ErrorCode
 from tests.cluster.leaders import active_controller, metric
 from tests.cluster.production import ConfluentClient, produce_through
-from tests.cluster.raw import RawConnection, address_of, bugs_in, create, describe, eventually
+from tests.cluster.raw import RawConnection, address_of, bugs_in, create, describe
 from tests.cluster.segments import segment_files, wait_equal
 from tests.support.events import create_topic, judge, made_up, numbered, read_all
+from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
 
@@ -52,7 +53,7 @@ def moving(cluster: LocalCluster, topic: str) -> list[Any]:
 
 
 def settle(cluster: LocalCluster, topic: str) -> None:
-    eventually(lambda: not moving(cluster, topic), timeout_s=60)
+    wait_until(lambda: not moving(cluster, topic), timeout_s=60)
 
 
 def places(cluster: LocalCluster, topic: str) -> set[tuple[int, ...]]:
@@ -96,7 +97,7 @@ def test_partitions_move_under_load_and_nothing_is_lost(cluster: LocalCluster) -
         cluster.start(victim)
         settle(cluster, topic)
         assert places(cluster, topic) == {(4, 3, 2)}
-        eventually(lambda: not any(holds(cluster, 1, topic, index) for index in range(partitions)))
+        wait_until(lambda: not any(holds(cluster, 1, topic, index) for index in range(partitions)))
 
     def to_one_more() -> None:
         assert move(cluster, topic, [4, 3, 2, 1], partitions=partitions) == {ErrorCode.none}
@@ -114,8 +115,8 @@ def test_partitions_move_under_load_and_nothing_is_lost(cluster: LocalCluster) -
     assert len(found) == count
     assert places(cluster, topic) == {(1, 3)}
     wait_equal(cluster, topic, range(partitions), (1, 3))
-    eventually(lambda: not any(holds(cluster, node, topic, index) for node in (2, 4) for index in range(partitions)))
-    eventually(lambda: {one.leader_id for one in describe(cluster.nodes[0].kafka, topic).partitions} == {1})
+    wait_until(lambda: not any(holds(cluster, node, topic, index) for node in (2, 4) for index in range(partitions)))
+    wait_until(lambda: {one.leader_id for one in describe(cluster.nodes[0].kafka, topic).partitions} == {1})
 
 
 def test_a_throttled_move_is_listed_and_can_be_taken_back(cluster: LocalCluster) -> None:
@@ -130,13 +131,13 @@ def test_a_throttled_move_is_listed_and_can_be_taken_back(cluster: LocalCluster)
     assert move(cluster, topic, [4]) == {ErrorCode.none}
     (listed,) = moving(cluster, topic)
     assert (listed.replicas, listed.adding_replicas, listed.removing_replicas) == ((4, 1), (4,), (1,))
-    eventually(lambda: holds(cluster, 4, topic))
+    wait_until(lambda: holds(cluster, 4, topic))
     # What is only coming is not missed.
-    eventually(lambda: not any(metric(node.http, "quorumlog_partitions_under_replicated") for node in cluster.nodes))
+    wait_until(lambda: not any(metric(node.http, "quorumlog_partitions_under_replicated") for node in cluster.nodes))
     assert len(moving(cluster, topic)) == 1
     assert move(cluster, topic, None) == {ErrorCode.none}
     assert moving(cluster, topic) == []
-    eventually(lambda: not holds(cluster, 4, topic))
+    wait_until(lambda: not holds(cluster, 4, topic))
     assert move(cluster, topic, None) == {ErrorCode.no_reassignment_in_progress}
 
     assert move(cluster, topic, [4]) == {ErrorCode.none}
@@ -145,7 +146,7 @@ def test_a_throttled_move_is_listed_and_can_be_taken_back(cluster: LocalCluster)
     settle(cluster, topic)
     assert judge(promises, read_all(cluster.bootstrap_servers, topic)).is_clean
     assert describe(address_of(cluster, 4), topic).partitions[0].leader_id == 4
-    eventually(lambda: not holds(cluster, 1, topic))
+    wait_until(lambda: not holds(cluster, 1, topic))
 
 
 def test_leaders_are_elected_on_request(cluster: LocalCluster) -> None:
@@ -161,16 +162,16 @@ def test_leaders_are_elected_on_request(cluster: LocalCluster) -> None:
         assert answer.error_code == ErrorCode.none
         return {one.partition_id: one.error_code for one in answer.replica_election_results[0].partition_result}
 
-    eventually(lambda: elect(PREFERRED, 0) == {0: ErrorCode.election_not_needed})
+    wait_until(lambda: elect(PREFERRED, 0) == {0: ErrorCode.election_not_needed})
     assert elect(UNCLEAN, 0, 7) == {0: ErrorCode.election_not_needed, 7: ErrorCode.unknown_topic_or_partition}
     cluster.kill(2)
-    eventually(lambda: elect(PREFERRED, 0) == {0: ErrorCode.preferred_leader_not_available})
+    wait_until(lambda: elect(PREFERRED, 0) == {0: ErrorCode.preferred_leader_not_available})
     cluster.start(2)
-    eventually(lambda: elect(PREFERRED, 0)[0] in (ErrorCode.none, ErrorCode.election_not_needed))
-    eventually(lambda: describe(cluster.nodes[0].kafka, topic).partitions[0].leader_id == 2)
+    wait_until(lambda: elect(PREFERRED, 0)[0] in (ErrorCode.none, ErrorCode.election_not_needed))
+    wait_until(lambda: describe(cluster.nodes[0].kafka, topic).partitions[0].leader_id == 2)
 
     def codes_of_all() -> set[int]:
         answer = ask(cluster, "elect_leaders", 2, election_type=PREFERRED, topic_partitions=None, timeout_ms=20_000)
         return {one.error_code for result in answer.replica_election_results for one in result.partition_result}
 
-    eventually(lambda: codes_of_all() <= {ErrorCode.none})  # once those of other topics are in sync again
+    wait_until(lambda: codes_of_all() <= {ErrorCode.none})  # once those of other topics are in sync again

@@ -18,9 +18,9 @@ from google.protobuf.message_factory import GetMessageClass
 
 from quorumlog.testing import Cluster
 from tests.cluster.leaders import leaders_of
-from tests.cluster.raw import eventually
 from tests.registry.protoc import descriptor_of
 from tests.support.events import create_topic
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
 
@@ -55,7 +55,7 @@ def test_a_consumer_reads_with_the_schema_that_a_producer_registered(cluster: Cl
     assert producer.flush(60) == 0
     consumer = Consumer({"bootstrap.servers": cluster.bootstrap_servers, "group.id": "g", "auto.offset.reset": "earliest"})
     consumer.subscribe(["orders"])
-    message = eventually(lambda: consumer.poll(1))
+    message = wait_until(lambda: consumer.poll(1))
     consumer.close()
     assert AvroDeserializer(client(cluster, 2))(message.value(), VALUE) == {"id": "a"}
     assert client(cluster, 3).get_subjects() == ["copied", "orders-value"]
@@ -118,11 +118,11 @@ def test_no_id_is_given_twice_when_the_leader_dies(cluster: Cluster) -> None:
     threads = [threading.Thread(target=register, args=[node_id], daemon=True) for node_id in others]
     for thread in threads:
         thread.start()
-    eventually(lambda: len(given) >= 10)
+    wait_until(lambda: len(given) >= 10)
     cluster.kill(leader)
     count = len(given)
     started = time.monotonic()
-    eventually(lambda: len(given) >= count + 20)
+    wait_until(lambda: len(given) >= count + 20)
     took_s = time.monotonic() - started
     stop.set()
     for thread in threads:

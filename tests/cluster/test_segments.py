@@ -3,7 +3,6 @@
 import itertools
 import subprocess
 import sys
-import time
 import urllib.request
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -22,6 +21,7 @@ from tests.cluster.leaders import in_sync_of, wait_in_sync
 from tests.cluster.production import Client, ConfluentClient, KafkaPythonClient, produce_through
 from tests.cluster.segments import batches, log_bytes, segment_files, segment_sizes, wait_equal
 from tests.support.events import Found, create_topic, made_up, number_of, numbered, produce_all, read_all
+from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
 
@@ -229,13 +229,6 @@ def _log_starts(http: str, topic: str) -> dict[int, int]:
                 labels = dict(label.split("=") for label in line[line.index("{") + 1 : line.index("}")].split(","))
                 starts[int(labels["partition"].strip('"'))] = int(float(line.rpartition(" ")[2]))
     return starts
-
-
-def wait_until(holds: Callable[[], bool], what: Callable[[], object], timeout_s: float = 60.0) -> None:
-    deadline = time.monotonic() + timeout_s
-    while not holds():
-        assert time.monotonic() < deadline, f"not within {timeout_s} s: {what()}"
-        time.sleep(0.05)
 
 
 def all_files(cluster: LocalCluster, topic: str) -> list[list[Path]]:

@@ -8,7 +8,7 @@ import pytest
 from quorumlog.admin import Admin, AdminError, TopicPartition
 from quorumlog.wire.codes import ApiKey
 from tests.cluster.listeners import cluster_with
-from tests.cluster.raw import eventually
+from tests.support.waiting import wait_until
 from tests.web.conftest import PASSWORD
 from tests.web.test_tenants import login
 
@@ -68,4 +68,4 @@ def test_the_users_of_a_tenant_share_its_connections_to_a_node(shared):
     with client("ann") as ann, client("amy") as amy, client("amy", 1) as elsewhere, client("bob") as bob:
         assert [is_served(one) for one in (ann, amy, elsewhere, bob, ann)] == [True, False, True, True, True]
         ann.close()
-        eventually(lambda: is_served(amy))
+        wait_until(lambda: is_served(amy))

@@ -7,8 +7,9 @@ import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
 
 from quorumlog.testing import LocalCluster
-from tests.cluster.raw import RawConnection, bugs_in, eventually, leader_of, to_leader
+from tests.cluster.raw import RawConnection, bugs_in, leader_of, to_leader
 from tests.support.seaweed import KEYS, environment, seaweed_server
+from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(400)]
 
@@ -71,18 +72,18 @@ def test_records_survive_the_death_of_the_store_and_of_their_leader(monkeypatch:
     with seaweed_server() as s3, LocalCluster(settings={**SETTINGS, "remote_storage_url": s3.url("cluster")}) as cluster:
         cluster.create_topic(TOPIC, partitions=1, configs={"remote.storage.enable": "true", "local.retention.ms": "1"})
         values = write(cluster, "first")
-        eventually(lambda: local_start(cluster) == 2002)
+        wait_until(lambda: local_start(cluster) == 2002)
 
         s3.kill()
         values += write(cluster, "second")
-        failing = eventually(lambda: (state := store_state(cluster))["state"] == "failing" and state["lag_bytes"] and state)
+        failing = wait_until(lambda: (state := store_state(cluster))["state"] == "failing" and state["lag_bytes"] and state)
         assert local_start(cluster) == 2002
         with to_leader(cluster, TOPIC) as node:
             shown = f"{failing} {described(node, leader_of(cluster, TOPIC), None)}"
 
         cluster.kill(leader_of(cluster, TOPIC))
         s3.start()
-        eventually(lambda: local_start(cluster) == 4004, 120)
+        wait_until(lambda: local_start(cluster) == 4004, timeout_s=120)
         assert read(cluster, len(values)) == values
         shown += "".join(cluster.log(node.node_id) for node in cluster.nodes)
         assert [key for key in KEYS.values() if key in shown] == []

@@ -20,8 +20,8 @@ from quorumlog.local.layout import DEFAULT_BASE_PORT, ClusterLayout, LocalNode, 
 from quorumlog.testing import LocalCluster
 from tests.cluster.leaders import busiest_leader, wait_in_sync
 from tests.cluster.production import ConfluentClient, produce_through
-from tests.cluster.raw import eventually
 from tests.support.events import create_topic, judge, made_up, numbered, read_all
+from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
 
@@ -132,15 +132,15 @@ def test_a_node_with_a_wrong_certificate_does_not_get_in(certs: Path, directory:
         client = ConfluentClient(cluster.nodes[0].kafka, TOPIC)
         promises = produce_through(client, numbered(made_up(2_000)), 2_000, [])
         assert promises.failed == {}
-        eventually(lambda: "not registered" in cluster.status()[2].reason)
+        wait_until(lambda: "not registered" in cluster.status()[2].reason)
         time.sleep(1)
-        eventually(lambda: "not registered" in cluster.status()[2].reason)  # still; a single probe may time out
+        wait_until(lambda: "not registered" in cluster.status()[2].reason)  # still; a single probe may time out
         cluster.kill(3)
 
         for name in own:
             shutil.copy(certs / name.replace("3", "2"), certs / name)
         cluster.start(3, wait=False)
-        eventually(lambda: cluster.pid(3) is None)
+        wait_until(lambda: cluster.pid(3) is None)
         assert "the certificate is for 'node-2'" in cluster.nodes[2].log_tail()
 
         for name, content in own.items():

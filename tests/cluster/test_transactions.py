@@ -19,11 +19,12 @@ from quorumlog.wire.errors import ErrorCode
 from tests.cli.conftest import Run, run
 from tests.cluster.leaders import STEADY, wait_in_sync
 from tests.cluster.mover import Mover
-from tests.cluster.raw import RawConnection, address_of, bugs_in, eventually
+from tests.cluster.raw import RawConnection, address_of, bugs_in
 from tests.cluster.stocks import PostgresStock
 from tests.cluster.warehouse import Warehouse, differences
 from tests.support.databases import postgres_server
 from tests.support.events import create_topic
+from tests.support.waiting import wait_until
 
 __all__ = ["run"]  # a fixture
 
@@ -96,7 +97,7 @@ def test_a_transaction_that_takes_too_long_is_aborted(cluster: Cluster, topic: s
     other.begin_transaction()
     other.produce(topic, b"quick", partition=0)
     other.commit_transaction(TIMEOUT_S)
-    eventually(lambda: values(cluster, topic) == ["quick"] or None)
+    wait_until(lambda: values(cluster, topic) == ["quick"] or None)
     with pytest.raises(KafkaException):
         slow.commit_transaction(TIMEOUT_S)
     logs = "".join(cluster.log(node_id) for node_id in (1, 2, 3))
@@ -119,13 +120,13 @@ def test_nothing_is_moved_twice_or_lost_while_the_coordinator_is_killed(run: Run
     mover = Mover(cluster.bootstrap_servers, topic, target, group)
     with mover.running():
         for enough in (MOVED // 5, 3 * MOVED // 5):
-            eventually(lambda enough=enough: mover.moved >= enough or None, 60)  # type: ignore[misc]
+            wait_until(lambda enough=enough: mover.moved >= enough or None, timeout_s=60)  # type: ignore[misc]
             assert coordinator(cluster, name, 1) == victim
             cluster.kill(victim)
             time.sleep(2)
             cluster.start(victim)
             give_back_leadership(run, cluster)
-        eventually(lambda: len(values(cluster, target)) >= MOVED or None, 90)
+        wait_until(lambda: len(values(cluster, target)) >= MOVED or None, timeout_s=90)
     doubled = [value for value, count in Counter(values(cluster, target)).items() if count > 1]
     assert not doubled, doubled[:10]
     assert values(cluster, target) == [f"r{number:05}" for number in range(MOVED)]
@@ -147,7 +148,7 @@ def coordinator(cluster: Cluster, key: str, key_type: int) -> int:
             (found,) = node.ask("find_coordinator", 4, key_type=key_type, coordinator_keys=[key]).coordinators
             return int(found.node_id) if found.error_code == ErrorCode.none else None
 
-    return eventually(ask)
+    return wait_until(ask)
 
 
 @pytest.mark.slow
@@ -176,7 +177,7 @@ def test_an_open_transaction_is_seen_and_aborted_from_the_command_line(run: Run,
     other.begin_transaction()
     other.produce(topic, b"behind", partition=1)
     other.commit_transaction(TIMEOUT_S)
-    eventually(lambda: values(cluster, topic) == ["behind"] or None)
+    wait_until(lambda: values(cluster, topic) == ["behind"] or None)
 
 
 @pytest.mark.slow
@@ -187,7 +188,7 @@ def test_a_capture_that_was_replaced_can_try_again(cluster: Cluster) -> None:
         first.start()
         second.start()
         with pytest.raises(TransientError):
-            eventually(lambda: first.send(first.position_topic, b"key", b"value"))
+            wait_until(lambda: first.send(first.position_topic, b"key", b"value"))
 
 
 @pytest.mark.needs("postgres")
@@ -201,7 +202,7 @@ def test_a_capture_publishes_each_change_once(run: Run, cluster: Cluster, tmp_pa
     ):
         warehouse.start_capture()
         warehouse.open(50)
-        eventually(lambda: "running" in run("cdc", "status", *at).output)
+        wait_until(lambda: "running" in run("cdc", "status", *at).output)
         warehouse.kill_captures()
         postgres.crash()
         postgres.start()

@@ -10,7 +10,7 @@ from quorumlog.admin.client import Admin
 from quorumlog.admin.diagnosis.health import check_health
 from quorumlog.testing import LocalCluster
 from tests.cli.conftest import run
-from tests.cluster.raw import eventually
+from tests.support.waiting import wait_until
 
 __all__ = ["run"]  # a fixture
 
@@ -40,11 +40,13 @@ def test_health_reports_the_losing_records_until_they_are_salvaged_and_deleted(r
         commit(cluster, b"only on 3", b"also only on 3")
         cluster.stop(3)
         cluster.start(2, wait=False)
-        eventually(lambda: run("topics", "elect", "orders:0", "--unclean", "--yes", *servers).exit_code == 0 or None, 60)
+        wait_until(
+            lambda: run("topics", "elect", "orders:0", "--unclean", "--yes", *servers).exit_code == 0 or None, timeout_s=60
+        )
         commit(cluster, b"new")
         cluster.start(3)
 
-        eventually(lambda: any("node 3 has committed records" in reason for reason in check_health(admin).reasons) or None)
+        wait_until(lambda: any("node 3 has committed records" in reason for reason in check_health(admin).reasons) or None)
         (stray,) = json.loads(run("stray", "list", cluster.nodes[2].data_dir, "--output", "json").stdout)
         assert stray["reason"] == "leader 2 lacked the committed records from offset 1 on"
         assert "stray    orders-0: node 3 has moved records to stray/" in run("cluster", "events", *servers).stdout
@@ -53,4 +55,4 @@ def test_health_reports_the_losing_records_until_they_are_salvaged_and_deleted(r
         assert values_of(cluster, "orders-salvaged") == [b"only on 3", b"also only on 3"]
         assert values_of(cluster, "orders") == [b"both", b"new"]
         shutil.rmtree(stray["directory"])
-        eventually(lambda: check_health(admin).healthy or None)
+        wait_until(lambda: check_health(admin).healthy or None)

@@ -6,7 +6,6 @@ Debezium 3.4 has made of them, with the schemas of Kafka Connect's JSON converte
 
 import json
 import threading
-import time
 from collections.abc import Mapping, Sequence
 from contextlib import closing
 from dataclasses import dataclass, field
@@ -18,6 +17,7 @@ from quorumlog.connect.cdc.config import config_of
 from quorumlog.connect.cdc.position import CapturePosition
 from quorumlog.connect.cdc.source import CaptureSource
 from quorumlog.connect.errors import TransientClusterError
+from tests.support.waiting import wait_until
 
 FOLDER = Path(__file__).parent / "debezium"
 LONG = 200
@@ -63,10 +63,7 @@ def values_of(memory: Memory) -> list[Any]:
 
 def wait_for_turn(source: CaptureSource) -> None:
     """The server may not have noticed yet that the previous connection has ended."""
-    deadline = time.monotonic() + 60
-    while not source.try_lock():
-        assert time.monotonic() < deadline
-        time.sleep(0.01)
+    wait_until(source.try_lock, "the capture gets its lock", pause_s=0.01)
 
 
 def capture(url: str, memory: Memory, tables: Sequence[str], **settings: object) -> bool:

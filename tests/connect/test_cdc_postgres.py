@@ -1,7 +1,6 @@
 """Change capture of a real PostgreSQL: the same events as Debezium's, and nothing lost or repeated over restarts."""
 
 import json
-import time
 from collections.abc import Iterator
 from contextlib import closing
 
@@ -16,6 +15,7 @@ from tests.connect import cdc_events
 from tests.connect.cdc_events import FOLDER, Memory, assert_same_as_debezium
 from tests.connect.postgres_oracle import empty_database
 from tests.support.databases import PostgresServer
+from tests.support.waiting import wait_until
 
 
 @pytest.fixture
@@ -30,11 +30,9 @@ def capture(url: str, memory: Memory, tables: list[str], **settings: object) -> 
     try:
         cdc_events.capture(url, memory, tables, **settings)
     finally:
-        deadline = time.monotonic() + 60
         with psycopg.connect(url, autocommit=True) as connection:
-            while connection.execute("SELECT 1 FROM pg_replication_slots WHERE active AND database = 'captured'").fetchall():
-                assert time.monotonic() < deadline
-                time.sleep(0.01)
+            active_slots = "SELECT 1 FROM pg_replication_slots WHERE active AND database = 'captured'"
+            wait_until(lambda: not connection.execute(active_slots).fetchall(), pause_s=0.01)
 
 
 def test_events_are_those_of_debezium(url: str) -> None:

@@ -2,7 +2,6 @@
 
 import json
 import threading
-import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager, suppress
 
@@ -18,6 +17,7 @@ from quorumlog.testing import Cluster
 from tests.connect.cdc_oracle import Trial
 from tests.connect.postgres_oracle import compare, empty_database, findings_of
 from tests.support.databases import PostgresServer, own_directory, postgres_server
+from tests.support.waiting import wait_until
 
 PLAIN = "CREATE TABLE a (id int PRIMARY KEY, v int); INSERT INTO a VALUES (1)"
 PARTED = "CREATE TABLE a (id int {}, v int) PARTITION BY RANGE (id); CREATE TABLE p PARTITION OF a DEFAULT"
@@ -41,13 +41,6 @@ def quick(monkeypatch):
     monkeypatch.setattr(change_capture, "WATCH_S", 0.05)
     monkeypatch.setattr(tracker, "READING_SHARE", 0)
     monkeypatch.setattr(connection, "QUIET_S", 0)
-
-
-def eventually(condition):
-    deadline = time.monotonic() + 60
-    while not condition():
-        assert time.monotonic() < deadline
-        time.sleep(0.02)
 
 
 @contextmanager
@@ -151,11 +144,11 @@ def test_a_running_capture_follows_tables_and_releases_one_that_it_would_block(u
     sql(PLAIN)
     trial = Trial(url, ["public.*"])
     with running(trial) as result:
-        eventually(lambda: state(trial) == "running")
+        wait_until(lambda: state(trial) == "running")
         sql("CREATE TABLE scratch (id int)")
-        eventually(lambda: any(notice.startswith("not captured: public.scratch") for notice in trial.notices))
+        wait_until(lambda: any(notice.startswith("not captured: public.scratch") for notice in trial.notices))
         sql("DROP TABLE a; ALTER TABLE scratch RENAME TO a; ALTER TABLE a ADD PRIMARY KEY (id); INSERT INTO a VALUES (2)")
-        eventually(lambda: trial.fold("public.a") == [{"id": 2}])
+        wait_until(lambda: trial.fold("public.a") == [{"id": 2}])
         sql("ALTER TABLE a DROP CONSTRAINT a_pkey")
         assert "has released public.a" in str(result.exception(60))
     sql("UPDATE a SET id = 3")
@@ -187,7 +180,7 @@ def test_a_copy_yields_to_a_migration(url, sql, monkeypatch):
         def migrate():
             if len(trial.cluster.records) == 100:
                 pool.submit(other.execute, "ALTER TABLE a ADD w int")
-                eventually(lambda: sql("SELECT 1 FROM pg_locks WHERE NOT granted").fetchall())
+                wait_until(lambda: sql("SELECT 1 FROM pg_locks WHERE NOT granted").fetchall())
 
         trial.cluster.after_commit = migrate
         assert not trial.attempt()
@@ -211,7 +204,7 @@ def test_waits_are_explained_and_end_at_a_stop(url, sql):
             other.execute(statement)
             notice = f"waiting for the end of the transaction of process {other.info.backend_pid}, in order to {purpose}"
             with running(trial) as result:
-                eventually(lambda notice=notice: notice in trial.notices)
+                wait_until(lambda notice=notice: notice in trial.notices)
                 assert state(trial) == expected
             assert result.result() is None
             assert state(trial) == ("not started" if expected == "starting" else "not streaming")
@@ -229,7 +222,7 @@ def test_lost_changes_end_the_capture(url, sql, statement, reason):
     sql(PLAIN)
     trial = Trial(url, ["public.a"])
     trial.catch_up()
-    eventually(lambda: not sql("SELECT 1 FROM pg_replication_slots WHERE active").fetchall())
+    wait_until(lambda: not sql("SELECT 1 FROM pg_replication_slots WHERE active").fetchall())
     sql("INSERT INTO a VALUES (2)")
     sql(statement)
     assert state(trial) == "lost"
@@ -299,10 +292,10 @@ def test_a_fail_over_continues_if_the_standby_has_the_slot_and_all_that_is_publi
             old.execute("SELECT pg_log_standby_snapshot()")
             trial.catch_up()
             [end] = old.execute("SELECT pg_current_wal_lsn()").fetchone()
-            eventually(lambda: new.execute("SELECT pg_last_wal_replay_lsn() >= %s", [end]).fetchone()[0])
+            wait_until(lambda: new.execute("SELECT pg_last_wal_replay_lsn() >= %s", [end]).fetchone()[0])
             return new.execute("SELECT 1 FROM pg_replication_slots WHERE synced AND NOT temporary").fetchall()
 
-        eventually(lambda: not has_slot or is_synchronized())
+        wait_until(lambda: not has_slot or is_synchronized())
         new.execute("SELECT pg_promote()")
         if is_behind:
             old.execute("INSERT INTO a VALUES (2)")

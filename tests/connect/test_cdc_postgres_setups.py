@@ -12,7 +12,8 @@ from quorumlog.connect.cdc.errors import CaptureError, SnapshotError
 from quorumlog.connect.cdc.postgres import snapshot
 from tests.connect.cdc_oracle import Trial
 from tests.connect.postgres_oracle import empty_database
-from tests.connect.test_cdc_postgres_server import PARTED, PLAIN, TRACES, apply_findings, eventually
+from tests.connect.test_cdc_postgres_server import PARTED, PLAIN, TRACES, apply_findings
+from tests.support.waiting import wait_until
 
 FILTER = "ALTER PUBLICATION quorumlog_shop SET TABLE a (id) WHERE (id < 5)"
 
@@ -159,7 +160,7 @@ def test_a_comparison_yields_to_a_migration(url, sql, monkeypatch):
             _, rows = source.scan("public.a", None)
             next(rows)
             altered = pool.submit(other.execute, "ALTER TABLE a ADD w int")
-            eventually(lambda: sql("SELECT 1 FROM pg_locks WHERE NOT granted").fetchall())
+            wait_until(lambda: sql("SELECT 1 FROM pg_locks WHERE NOT granted").fetchall())
             with pytest.raises(SnapshotError):
                 list(rows)
         altered.result(60)

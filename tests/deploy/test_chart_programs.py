@@ -9,7 +9,6 @@ from msgspec.structs import replace
 
 from quorumlog.admin import Admin, AdminError
 from quorumlog.admin.diagnosis.state import read_state
-from quorumlog.admin.retry import poll
 from quorumlog.local.kubernetes import hooks
 from quorumlog.local.kubernetes.agent import Agent, reasons_to_wait
 from quorumlog.local.kubernetes.api import Kubernetes
@@ -20,10 +19,10 @@ from quorumlog.local.kubernetes.scaling import fill_new_nodes, next_voter_change
 from quorumlog.local.kubernetes.shared import SharedPaths
 from quorumlog.testing import Cluster
 from tests.deploy.api_server import ApiServer
+from tests.support.waiting import wait_until
 
 RELEASE = Release("q", "shop", "prod", drain_seconds=0, rack_label="", has_metrics_user=False, settings={})
 GOAL = DesiredState(3, 90, [Certificate(f"q-node-{node}", [RELEASE.host(node)], node) for node in (1, 2, 3)])
-eventually = partial(poll, is_done=bool, timeout_s=30, pause_s=0.1)
 
 
 def unreachable(*_):
@@ -135,14 +134,14 @@ def test_a_scale_down_is_refused_whole_can_be_repeated_and_can_be_abandoned():
         assert admin.quorum.voters() == [1, 2, 3]
         assert (vacate(admin, 5), out_of_service(admin)) == ([], {})
         fill_new_nodes(admin)
-        assert eventually(lambda: read_state(admin).node(5).replicas)
+        wait_until(lambda: read_state(admin).node(5).replicas, timeout_s=30, pause_s=0.1)
 
 
 def test_a_node_that_is_down_with_the_only_replica_is_not_removed():
     with Cluster(nodes=4) as cluster, Admin(cluster.bootstrap_servers) as admin:
         admin.topics.create("single", partitions=4, replication_factor=1)
         cluster.kill(4)
-        assert eventually(lambda: read_state(admin).summary.leaderless)
+        wait_until(lambda: read_state(admin).summary.leaderless, timeout_s=30, pause_s=0.1)
         with pytest.raises(ChartError, match="node 4 cannot be removed: partitions without a leader"):
             vacate(admin, 3)
 
@@ -160,6 +159,6 @@ def test_a_pod_drains_its_node_and_waits_only_for_what_can_change(server, kubern
         agent.drain()
         assert out_of_service(admin) == {}
         cluster.kill(3)
-        assert eventually(lambda: read_state(admin).node(3).state == "down")
+        wait_until(lambda: read_state(admin).node(3).state == "down", timeout_s=30, pause_s=0.1)
         assert "lose its majority" in reasons_to_wait(admin, 1)[0]
         assert reasons_to_wait(admin, 3) == []

@@ -19,6 +19,7 @@ from quorumlog.local.layout import ReservedPorts
 from quorumlog.local.secured import CLIENT_PROPERTIES
 from tests.cli.conftest import Run, run
 from tests.deploy.pages import BIN, ROOT, run_block
+from tests.support.waiting import wait_until
 
 __all__ = ["run"]  # a fixture
 
@@ -79,10 +80,15 @@ class Machine:
 
     def wait_until(self, pattern: str) -> None:
         """Until the reason why it is not ready, or nothing, matches."""
-        deadline = time.monotonic() + WITHIN_S
-        while not re.fullmatch(pattern, reason := unready_reason(self.readiness)):
-            assert self.process.poll() is None and time.monotonic() < deadline, reason
-            time.sleep(0.2)
+
+        def matches() -> bool:
+            reason = unready_reason(self.readiness)
+            if re.fullmatch(pattern, reason):
+                return True
+            assert self.process.poll() is None, reason
+            return False
+
+        wait_until(matches, lambda: f"{pattern!r} matches {unready_reason(self.readiness)!r}", timeout_s=WITHIN_S, pause_s=0.2)
 
     def begin_to_stop(self) -> None:
         if self.process.poll() is None:

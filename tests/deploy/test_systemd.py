@@ -15,11 +15,11 @@ import pytest
 from quorumlog.admin import Admin, AdminError
 from quorumlog.admin.diagnosis.health import check_health
 from quorumlog.admin.diagnosis.state import read_state
-from quorumlog.admin.retry import poll
 from quorumlog.local.layout import ReservedPorts
 from quorumlog.node.config import ENVIRONMENT_PREFIX, NodeConfig, load_config
 from tests.deploy.pages import BIN, ROOT, run_block
 from tests.packaging.commands import wrong_in
+from tests.support.waiting import wait_until
 
 FOLDER = ROOT / "deploy" / "systemd"
 INSTALLED = "/opt/quorumlog/bin"
@@ -111,7 +111,7 @@ def login_of_admin(directory: Path, port: int) -> dict[str, str]:
 
 def wait_until_healthy(login: dict[str, str]) -> None:
     with Admin(login) as admin:
-        assert poll(lambda: check_health(admin, 3), lambda one: one.healthy, timeout_s=READY_S, pause_s=0.2).reasons == []
+        wait_until(lambda: check_health(admin, 3).healthy, lambda: check_health(admin, 3).reasons, timeout_s=READY_S, pause_s=0.2)
 
 
 @pytest.mark.process

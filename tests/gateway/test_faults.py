@@ -8,8 +8,8 @@ from quorumlog.admin import Admin, Security, Servers
 from quorumlog.testing import LocalCluster
 from quorumlog.web.gateway import callers
 from tests.cluster.listeners import cluster_with
-from tests.cluster.raw import eventually
 from tests.gateway.client import Rest, serving
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
 
@@ -36,7 +36,7 @@ def test_a_topic_that_is_created_again_takes_records(rest, cluster):
     rest.produce("again", range(10))
     cluster.delete_topic("again")
     cluster.create_topic("again", partitions=1)
-    eventually(lambda: rest.produce("again", ["new"])["offsets"][0]["error_code"] is None)
+    wait_until(lambda: rest.produce("again", ["new"])["offsets"][0]["error_code"] is None)
     assert rest.values("again") == ["new"]
 
 
@@ -49,8 +49,8 @@ def test_a_caller_outlives_the_only_node_that_the_gateway_was_started_with(monke
     ):
         admin.users.create("ann", "a long password")
         topic, ann = cluster.create_topic(partitions=1), Rest(stranger.gateway, auth=("ann", "a long password"))
-        eventually(lambda: ann.http.get(f"/topics/{topic}").is_success)
+        wait_until(lambda: ann.http.get(f"/topics/{topic}").is_success)
         cluster.kill(cluster.nodes[0].node_id)
         monkeypatch.setattr(callers, "VERIFIED_S", 0)
-        eventually(lambda: ann.http.post(f"/topics/{topic}/records", content="1").is_success)
+        wait_until(lambda: ann.http.post(f"/topics/{topic}/records", content="1").is_success)
         assert ann.values(topic)[0] == 1

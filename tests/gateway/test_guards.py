@@ -12,9 +12,9 @@ from quorumlog.admin.acls import Acl, Operation, PatternType, Permission, Resour
 from quorumlog.web.gateway import access, callers, guard
 from quorumlog.web.settings import ServerSettings
 from tests.cluster.listeners import cluster_with
-from tests.cluster.raw import eventually
 from tests.gateway.client import Rest, serving
 from tests.node.certificates import Authority
+from tests.support.waiting import wait_until
 
 PASSWORD = "a long: pässword"
 
@@ -96,7 +96,7 @@ def test_instances_and_streams_have_a_limit_and_return_their_places(cluster, mon
         rest.instance()
         with rest.http.stream("GET", f"/topics/{topic}/events"):
             rest.get(f"/topics/{topic}/events", fails=429)
-        eventually(lambda: rest.http.get(f"/topics/{topic}/partitions/0/records").is_success)
+        wait_until(lambda: rest.http.get(f"/topics/{topic}/partitions/0/records").is_success)
 
 
 @pytest.mark.slow
@@ -140,14 +140,14 @@ def test_each_caller_has_its_own_permissions_and_instances(monkeypatch):
         admin.users.create("eve", PASSWORD)
         (eve := Rest(stranger.gateway, auth=("eve", PASSWORD))).get("/topics", fails=429)
         ann.send("DELETE", own)
-        eventually(lambda: eve.http.get("/topics").is_success)
+        wait_until(lambda: eve.http.get("/topics").is_success)
 
         with boss.http.stream("GET", "/topics/orders/events") as response:
             admin.users.create("boss", "another long password", replace=True)
             monkeypatch.setattr(callers, "VERIFIED_S", 0)
             assert b"event: failure" in response.read()
         boss.get(f"{one}/records", fails=40101)
-        eventually(lambda: stranger.gateway.check() or not getattr(admin.groups.find("g"), "members", ()))
+        wait_until(lambda: stranger.gateway.check() or not getattr(admin.groups.find("g"), "members", ()))
 
 
 @pytest.mark.slow

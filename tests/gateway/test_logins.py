@@ -19,8 +19,8 @@ from quorumlog.clients.once.event_ids import event_id_of
 from quorumlog.web.gateway import callers, idempotency, slots
 from tests.cli.test_identity_provider import provider  # noqa: F401  a fixture
 from tests.cluster.listeners import cluster_with
-from tests.cluster.raw import eventually
 from tests.gateway.client import Rest, serving
+from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
 KEY = ECKey.generate_key("P-256", auto_kid=True)
@@ -84,7 +84,7 @@ def test_an_outage_of_the_provider_is_no_wrong_login(rest, provider, monkeypatch
     provider.answer = lambda: {"access_token": token("ann"), "expires_in": 0.001}
     one = (ann := Rest(rest.gateway, auth=("ann", "secret"))).instance()
     provider.status = 503
-    eventually(lambda: ann.http.get("/").status_code == 503)
+    wait_until(lambda: ann.http.get("/").status_code == 503)
     provider.status, provider.answer = 200, lambda: {"access_token": token("ann"), "expires_in": 29}
     ann.get(f"{one}/subscription")
     provider.status = 503
@@ -121,7 +121,7 @@ def test_an_instance_reports_a_missing_permission_until_it_is_granted(rest, node
     for _ in range(4):
         eve.get(f"{one}/records", timeout=0, fails=40301)
     allow(node, "READ", topic, lacking)
-    eventually(lambda: '"value":1' in eve.http.get(f"{one}/records").text)
+    wait_until(lambda: '"value":1' in eve.http.get(f"{one}/records").text)
 
 
 def test_a_missing_permission_is_no_empty_result(rest, node, topic):

@@ -19,8 +19,8 @@ from quorumlog.admin.metadata import Topic
 from quorumlog.admin.schemas.registry import Refusal, Registry, Unreachable
 from quorumlog.web.gateway import instances, member, producing
 from quorumlog.web.gateway.api import produce
-from tests.cluster.raw import eventually
 from tests.gateway.client import serving, type_of
+from tests.support.waiting import wait_until
 
 BIG = 2**63 - 1
 ORDER = json.dumps(
@@ -262,7 +262,7 @@ def test_an_instance_expires_and_its_last_response_is_delivered_again(rest, topi
         assert rest.poll(one, 1)[0]["value"] == 1
         with monkeypatch.context() as patched:
             patched.setattr(instances, "IDLE_S", 0)
-            eventually(lambda one=one: rest.http.get(f"{one}/assignments").status_code == 404)
+            wait_until(lambda one=one: rest.http.get(f"{one}/assignments").status_code == 404)
 
 
 @pytest.mark.parametrize("setting", [{"format": "xml"}, {"auto.offset.reset": "first"}, {"fetch.min.bytes": -2}, {"name": "a/b"}])
@@ -288,7 +288,7 @@ def test_a_commit_without_a_body_reports_a_partition_that_another_member_has_tak
     rest.post(f"{first}/subscription", {"topics": [topic]})
     rest.poll(first, 2)
     rest.post(f"{second}/subscription", {"topics": [topic]})
-    eventually(lambda: len(rest.get(f"{first}/assignments")["partitions"]) == 1)
+    wait_until(lambda: len(rest.get(f"{first}/assignments")["partitions"]) == 1)
     assert "not committed" in rest.post(f"{first}/offsets", fails=40903)
     assert [one["offset"] for one in rest.get(f"{first}/offsets")["offsets"]] == [1]
     assert len(rest.post(f"{first}/offsets")) == 1
@@ -304,7 +304,7 @@ def test_a_commit_includes_the_offsets_without_records_at_the_end(rest, cluster)
     one = rest.instance(auto_commit_enable=False)
     rest.post(f"{one}/assignments", {"partitions": [place(topic)]})
     assert len(rest.poll(one, 1)) == 1 < end
-    eventually(lambda: not rest.get(f"{one}/records", timeout=50) and rest.post(f"{one}/offsets")[0]["offset"] == end)
+    wait_until(lambda: not rest.get(f"{one}/records", timeout=50) and rest.post(f"{one}/offsets")[0]["offset"] == end)
 
 
 def test_a_position_outside_the_log_is_never_committed(rest, cluster, topic):

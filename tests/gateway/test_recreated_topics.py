@@ -4,7 +4,7 @@ import pytest
 
 from quorumlog.admin import Admin
 from quorumlog.web.gateway import instances
-from tests.gateway.push.receivers import until
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
 
@@ -41,23 +41,23 @@ def test_no_old_position_is_committed(cluster, rest, monkeypatch, end):
         monkeypatch.setattr(instances, "IDLE_S", 0)
     else:
         rest.send("DELETE", instance)
-    until(lambda: not cluster.group_members())
+    wait_until(lambda: not cluster.group_members())
     assert committed(cluster, topic) == 0
 
 
 def test_an_expired_instance_commits_what_was_confirmed(cluster, rest, monkeypatch):
     topic, _ = reader_of(cluster, rest)
     monkeypatch.setattr(instances, "IDLE_S", 0)
-    until(lambda: committed(cluster, topic) == 3)
+    wait_until(lambda: committed(cluster, topic) == 3)
 
 
 def test_a_running_instance_reads_the_new_topic_from_its_start(cluster, rest, monkeypatch):
     monkeypatch.setattr(instances, "COMMIT_S", 0.2)
     topic, instance = reader_of(cluster, rest)
-    until(lambda: committed(cluster, topic) == 3)
+    wait_until(lambda: committed(cluster, topic) == 3)
     cluster.delete_topic(topic)
     cluster.create_topic(topic)
     rest.produce(topic, range(2))
     assert [record["value"] for record in rest.poll(instance, 2)][:2] == [0, 1]
-    until(lambda: not rest.get(f"{instance}/records", timeout=0) and committed(cluster, topic) == 2)
+    wait_until(lambda: not rest.get(f"{instance}/records", timeout=0) and committed(cluster, topic) == 2)
     rest.send("DELETE", instance)

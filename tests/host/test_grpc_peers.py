@@ -20,6 +20,7 @@ from quorumlog.host.peer_identity import Hello, PeerCredentials, PeerRefused
 from quorumlog.host.ports import MESSAGE_BYTES_MAX, Buffer, PeerGone, Peers, PeerStream, StorageError
 from quorumlog.host.rpc.calls import open_channel
 from tests.host.certificates import Authority, make_authority
+from tests.support.waiting import async_wait_until
 
 CLUSTER = "c1"
 LOOPBACK = "127.0.0.1"
@@ -636,10 +637,9 @@ def test_kill_9_of_a_serving_peer_is_seen_at_once() -> None:
             with pytest.raises(PeerGone):
                 await stream.send([b"x"])
             # Its sockets close one after the other, so the port may take a moment longer than the stream.
-            deadline = time.monotonic() + TIMEOUT_S
-            while not await first.is_refused(2):
-                assert time.monotonic() < deadline, "the port of a dead process does not refuse"
-                await asyncio.sleep(0.005)
+            await async_wait_until(
+                lambda: first.is_refused(2), "the port of a dead process refuses", timeout_s=TIMEOUT_S, pause_s=0.005
+            )
 
     run(main())
 

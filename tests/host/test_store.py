@@ -16,6 +16,7 @@ from hypothesis import strategies as st
 from quorumlog.host.ports import KVStore, StorageError, WriteBatch
 from quorumlog.host.store import RocksStore
 from quorumlog.host.store_integrity import StoreDamaged
+from tests.support.waiting import wait_until
 
 
 @pytest.fixture
@@ -237,10 +238,8 @@ def synced(tmp_path_factory: pytest.TempPathFactory) -> Path:
         if number in (20, 40):
             store._db.flush()
     store.write(put((b"l", b"never synced")))
-    deadline = time.monotonic() + 60
-    while len(list(path.glob("*.log"))) > 1:  # a thread of RocksDB deletes the older log after `flush` has returned
-        assert time.monotonic() < deadline
-        time.sleep(0.01)
+    # A thread of RocksDB deletes the older log after `flush` has returned.
+    wait_until(lambda: len(list(path.glob("*.log"))) <= 1)
     crashed = path.with_name("crashed")
     shutil.copytree(path, crashed)
     store.close()

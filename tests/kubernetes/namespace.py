@@ -6,7 +6,6 @@ import os
 import secrets
 import shlex
 import subprocess
-import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -14,6 +13,7 @@ from typing import Any
 
 import pytest
 
+from tests.support.waiting import wait_until
 from tests.upgrade.released import RELEASES, ROOT
 
 CHART = ROOT / "deploy" / "helm" / "quorumlog"
@@ -42,15 +42,8 @@ def released_chart(directory: Path) -> Path:
 
 
 def wait_for(what: str, is_true: Callable[[], object], timeout_s: float = 240) -> None:
-    deadline, failure = time.monotonic() + timeout_s, None
-    while time.monotonic() < deadline:
-        try:
-            if is_true():
-                return
-        except Failed as error:
-            failure = error
-        time.sleep(3)
-    raise AssertionError(f"not within {timeout_s} s: {what}") from failure
+    """Wait at a pace that suits kubectl, and try again after a failed command."""
+    wait_until(is_true, what, timeout_s=timeout_s, pause_s=3, retry_on=Failed)
 
 
 class Namespace:

@@ -7,7 +7,8 @@ from hypothesis import strategies as st
 from quorumlog.admin import Admin, TopicPartition
 from quorumlog.admin.configs import Resource
 from quorumlog.connect.lake.deletions import INFERRED, ComparisonStopped, KeyComparison, place_tombstones
-from tests.tiering.shop import read, until, write
+from tests.support.waiting import wait_until
+from tests.tiering.shop import read, write
 from tests.upgrade.released import RELEASES, install
 
 
@@ -28,7 +29,7 @@ def write_and_compact(scene, admin, pairs, left):
         return [record[3] for record in read(scene.cluster, scene.topic)] == left
 
     write(scene.cluster, scene.topic, pairs)
-    until(is_compacted, "the compaction")
+    wait_until(is_compacted, "the compaction", timeout_s=90)
 
 
 def delete_bob(scene, admin, form=b'{"name": "%b"}'):

@@ -27,6 +27,7 @@ from tests.lake.engines import Spark, SparkError, in_duckdb
 from tests.lake.scene import LakeHarness
 from tests.lake.test_values import avro, logical
 from tests.support.databases import postgres_server
+from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.nightly, pytest.mark.needs("java"), pytest.mark.timeout(900)]
 COMMAND = (sys.executable, "-m", "quorumlog.cli.main")
@@ -47,13 +48,6 @@ def directory(tmp_path_factory):
 @pytest.fixture
 def scene(cluster, directory):
     return LakeHarness(cluster, directory, "iceberg")
-
-
-def until(condition):
-    deadline = time.monotonic() + 180
-    while not condition():
-        assert time.monotonic() < deadline
-        time.sleep(0.2)
 
 
 @contextmanager
@@ -93,7 +87,7 @@ def repeating(step):
 
 def wait_for_commits(scene, count):
     goal = scene.table().metadata.last_sequence_number + count
-    until(lambda: scene.table().metadata.last_sequence_number >= goal)
+    wait_until(lambda: scene.table().metadata.last_sequence_number >= goal, timeout_s=180, pause_s=0.2)
 
 
 def insist(spark, sql):
@@ -305,7 +299,7 @@ def test_glue(iceberg, monkeypatch, tmp_path):
         monkeypatch.setenv(name, str(value))
     monkeypatch.setenv("AWS_ENDPOINT_URL", settings["glue.endpoint"])
     with running(engines.python(), "-m", "moto.server", "-H", "127.0.0.1", "-p", str(port)):
-        until(is_listening)
+        wait_until(is_listening, timeout_s=180, pause_s=0.2)
         for number, catalog in enumerate(["glue", "company"]):
             iceberg.send({"n": number, catalog: [1.5]})
             words = iceberg.words("run", "--until-end", "--catalog", catalog, "--keep-snapshots", "1")

@@ -18,6 +18,7 @@ from quorumlog.local import cluster as local_cluster
 from quorumlog.local.cluster import LocalProcesses, StillCopying, environment
 from quorumlog.local.layout import ClusterLayout, LocalClusterError, ReservedPorts, config_fields, plan_layout, toml_text
 from quorumlog.local.processes import find_process
+from tests.support.waiting import wait_until
 
 FAKE_NODE = (sys.executable, "-S", str(Path(__file__).with_name("fake_node.py")))
 
@@ -47,10 +48,7 @@ def processes_naming(directory: Path) -> list[int]:
 
 
 def wait_until_none(directory: Path) -> None:
-    deadline = time.monotonic() + 60
-    while processes_naming(directory) and time.monotonic() < deadline:
-        time.sleep(0.01)
-    assert processes_naming(directory) == []
+    wait_until(lambda: not processes_naming(directory), lambda: f"the processes {processes_naming(directory)} end")
 
 
 def test_cluster_json_holds_exactly_the_promised_fields(processes: LocalProcesses, base_port: int) -> None:
@@ -158,10 +156,8 @@ def test_a_node_that_never_gets_ready_ends_the_start(
     """Waiting is bounded, and the reason is the one that the node gave."""
 
     def first_answer(address: str) -> str:
-        deadline = time.monotonic() + 60
-        while "does not answer" in (reason := unready_reason(address)) and time.monotonic() < deadline:
-            time.sleep(0.01)
-        return reason
+        wait_until(lambda: "does not answer" not in unready_reason(address), f"{address} answers", pause_s=0.01)
+        return unready_reason(address)
 
     monkeypatch.setattr(local_cluster, "unready_reason", first_answer)  # however long its process needs to start
     with pytest.raises(LocalClusterError, match=r"not ready after 0\.1 s: metadata is behind"):

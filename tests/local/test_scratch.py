@@ -2,12 +2,12 @@
 
 import subprocess
 import sys
-import time
 from pathlib import Path
 
 import pytest
 
 from quorumlog.local.scratch import ScratchDirectory
+from tests.support.waiting import wait_until
 
 SCRIPT = """
 import sys
@@ -26,10 +26,7 @@ def test_a_process_that_is_killed_leaves_no_directory() -> None:
         path = Path(process.stdout.readline().strip())
         assert (path / "file").exists()
         process.kill()
-    deadline = time.monotonic() + 30
-    while path.exists():
-        assert time.monotonic() < deadline
-        time.sleep(0.02)
+    wait_until(lambda: not path.exists(), f"{path} is removed", timeout_s=30)
 
 
 @pytest.mark.parametrize("kept", [True, False])

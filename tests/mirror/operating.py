@@ -8,7 +8,7 @@ from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
 
 from quorumlog.admin import Admin
 from quorumlog.cli.main import quorumlog
-from tests.clients.stage import eventually
+from tests.support.waiting import wait_until
 
 TIMEOUT_S = 120
 
@@ -40,7 +40,7 @@ def wait_for(cluster, name, **fields):
         found = data(cluster, "mirror", "status", name)["partitions"]
         return found and all(one[key] == value for one in found for key, value in fields.items())
 
-    eventually(has_them, f"mirror {name} has {fields}", TIMEOUT_S)
+    wait_until(has_them, f"mirror {name} has {fields}", timeout_s=TIMEOUT_S)
 
 
 def producer_of(cluster, **settings):

@@ -10,8 +10,8 @@ from quorumlog.admin import Admin, AdminError, TopicPartition
 from quorumlog.admin.mirrors import control
 from quorumlog.admin.mirrors.status import mirror_names, read_status, resource_of
 from quorumlog.testing import Cluster
-from tests.clients.stage import eventually
 from tests.mirror.operating import TIMEOUT_S, create, data, producer_of, run, values, wait_for, write
+from tests.support.waiting import wait_until
 
 
 @pytest.fixture(scope="module")
@@ -157,7 +157,7 @@ def test_a_stopped_partition_makes_the_cluster_unhealthy_until_it_is_copied_agai
     run(new, "topics", "delete", "again", "--yes")
     wait_for(new, "again", high_watermark=3)
     assert values(new, "again") == values(old, "again")
-    eventually(lambda: run(new, "cluster", "health", status=None).exit_code == 0, "health", TIMEOUT_S)
+    wait_until(lambda: run(new, "cluster", "health", status=None).exit_code == 0, "health", timeout_s=TIMEOUT_S)
 
 
 def test_a_promotion_gives_up_while_the_mirror_is_behind(old, new):
@@ -166,7 +166,9 @@ def test_a_promotion_gives_up_while_the_mirror_is_behind(old, new):
     old.kill(1)
     try:
         assert "was not promoted" in run(new, "mirror", "promote", "slow", "--stalled", 0.5, status=1).output
-        eventually(lambda: "running, with errors" in run(new, "mirror", "describe", "slow").output, "the error", TIMEOUT_S)
+        wait_until(
+            lambda: "running, with errors" in run(new, "mirror", "describe", "slow").output, "the error", timeout_s=TIMEOUT_S
+        )
     finally:
         old.start(1)
     assert data(new, "mirror", "status", "slow")["state"] == "running"
@@ -191,8 +193,10 @@ def test_a_topic_that_the_source_has_deleted_is_removed_so_that_the_rest_can_be_
         write(old, old.create_topic(topic), "a")
     create(new, "less", old, "--topic", "gone", "--groups", ".*")
     old.delete_topic("gone")
-    eventually(
-        lambda: "`quorumlog mirror alter NAME`" in run(new, "mirror", "promote", "less", "--dry-run").output, "a hint", TIMEOUT_S
+    wait_until(
+        lambda: "`quorumlog mirror alter NAME`" in run(new, "mirror", "promote", "less", "--dry-run").output,
+        "a hint",
+        timeout_s=TIMEOUT_S,
     )
     run(new, "topics", "delete", "gone", "--yes")
     assert "it names gone" in run(new, "mirror", "alter", "less", "--remove-topic", "typo", status=1).output

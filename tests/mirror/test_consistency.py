@@ -9,8 +9,8 @@ from quorumlog.admin.mirrors import plan
 from quorumlog.admin.mirrors.ending import preview_failover
 from quorumlog.partitions.mirroring import PartitionMirror
 from quorumlog.partitions.partition import Partition
-from tests.clients.stage import eventually
 from tests.mirror.operating import TIMEOUT_S, create, data, producer_of, run, values, wait_for, write
+from tests.support.waiting import wait_until
 
 ORDERS = TopicPartition("orders", 0)
 
@@ -43,7 +43,7 @@ def miss_a_tombstone(old, new):
     wait_for(new, "move", high_watermark=2)
     run(new, "mirror", "pause", "move")
     put(old, "users", erased=None)
-    eventually(is_forgotten, "the compaction", TIMEOUT_S)
+    wait_until(is_forgotten, "the compaction", timeout_s=TIMEOUT_S)
     run(new, "mirror", "resume", "move")
 
 
@@ -55,7 +55,7 @@ def test_a_copy_that_has_missed_a_tombstone_stops_by_itself(old, new):
 
     old.client.groups.commit("billing", {TopicPartition("users", 0): 1, ORDERS: 1})
     run(new, "mirror", "alter", "move", "--add-topic", "orders", "--groups", ".*")
-    eventually(lambda: "orders" in new.topics(), "the topic", TIMEOUT_S)
+    wait_until(lambda: "orders" in new.topics(), "the topic", timeout_s=TIMEOUT_S)
     assert "users-0 is none here, and 1 at the source" in run(new, "mirror", "promote", "move", "--topic", "orders").output
 
 
@@ -85,7 +85,7 @@ def test_a_truncation_is_noticed_although_compaction_has_removed_the_last_copied
     for records in ({"later": "1", "busy": "1"}, {"busy": "2"}, {"last": "1"}):
         put(old, "stock", **records)
     run(old, "topics", "compact", "stock")
-    eventually(lambda: 1 not in dict(values(old, "stock")), "the compaction", TIMEOUT_S)
+    wait_until(lambda: 1 not in dict(values(old, "stock")), "the compaction", timeout_s=TIMEOUT_S)
     new.restart(1)
     run(new, "mirror", "resume", "move")
     wait_for(new, "move", state="stopped")
@@ -105,7 +105,7 @@ def test_after_a_failover_no_group_is_ahead_of_its_outputs_and_a_torn_transactio
     with patch.object(PartitionMirror, "append_fetched", take):
         in_transaction(old, "orders", "invoices").commit_transaction(TIMEOUT_S)
         old.client.groups.commit("billing", {ORDERS: 2})
-        eventually(lambda: len(values(new, "orders")) == 4, "the commit", TIMEOUT_S)
+        wait_until(lambda: len(values(new, "orders")) == 4, "the commit", timeout_s=TIMEOUT_S)
         assert "wait for records" in run(new, "mirror", "verify", "standby", "--stalled", 3, status=1).output
         assert ": committed at orders-0:4" in run(new, "mirror", "failover", "standby").output
     assert (values(new, "invoices"), new.client.groups.offsets("billing")) == ([], {ORDERS: 1})
@@ -117,7 +117,7 @@ def test_a_failover_names_a_timer_whose_marker_the_source_had_deleted(old, new):
     producer.produce("later", "remind", headers={"deliver-after-ms": "3600000"})
     producer.commit_transaction(TIMEOUT_S)
     later = TopicPartition("later", 0)
-    eventually(lambda: old.client.topics.watermarks([later], committed=True)[later].end > 2, "the marker", TIMEOUT_S)
+    wait_until(lambda: old.client.topics.watermarks([later], committed=True)[later].end > 2, "the marker", timeout_s=TIMEOUT_S)
     old.client.topics.delete_records({later: 3})
 
     def take(copy, records, original=PartitionMirror.append_fetched, **marks):
@@ -143,7 +143,7 @@ def erase_in_a_transaction(old):
     producer.commit_transaction(TIMEOUT_S)
     in_transaction(old, "users").abort_transaction(TIMEOUT_S)  # compaction keeps the last marker of a producer
     for _ in range(4):
-        eventually(is_forgotten, "the compaction", TIMEOUT_S)
+        wait_until(is_forgotten, "the compaction", timeout_s=TIMEOUT_S)
 
 
 @pytest.mark.slow
@@ -161,13 +161,13 @@ def test_a_failover_doubts_what_compaction_had_removed_until_all_partitions_catc
     with patch.object(PartitionMirror, "append_fetched", take):
         create(new, "standby", old, "--topics", ".*")
         wait_for(new, "standby", state="copying")
-        eventually(lambda: values(new, "users") == values(old, "users"), "the copy", TIMEOUT_S)
+        wait_until(lambda: values(new, "users") == values(old, "users"), "the copy", timeout_s=TIMEOUT_S)
         assert doubts() == {(-1, "users")}
         with patch.object(Partition, "known_producers", lambda _: []):  # as if the last marker had expired too
             new.restart(1)
             wait_for(new, "standby", state="copying")
             assert (-1, "users") in doubts()
-    eventually(lambda: not doubts(), "the end of the doubt", TIMEOUT_S)
+    wait_until(lambda: not doubts(), "the end of the doubt", timeout_s=TIMEOUT_S)
 
 
 def test_the_way_back_is_refused_while_a_transaction_is_open(old, new):

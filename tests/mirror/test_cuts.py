@@ -6,9 +6,9 @@ from quorumlog.admin.configs import ALL_BROKERS
 from quorumlog.admin.mirrors.status import status_of
 from quorumlog.node.features.mirror.led import STOPPED_RETRY_S
 from quorumlog.wire.reports import TRANSACTION_CUT
-from tests.clients.stage import eventually
 from tests.mirror.operating import TIMEOUT_S, acl, create, data, run, values, wait_for, write
 from tests.mirror.test_consistency import in_transaction
+from tests.support.waiting import wait_until
 
 
 def test_a_cut_has_only_the_topics_that_the_user_may_describe(start):
@@ -24,7 +24,7 @@ def test_a_cut_has_only_the_topics_that_the_user_may_describe(start):
 @pytest.mark.parametrize("downgraded", ["source", "destination"])
 def test_commits_are_copied_after_a_downgrade_has_ended_the_cuts(old, new, downgraded):
     create(new, "shop", old, "--topic", "orders", "--groups", ".*")
-    eventually(lambda: status_of(new.client, "shop").is_at_cut, "a cut", TIMEOUT_S)
+    wait_until(lambda: status_of(new.client, "shop").is_at_cut, "a cut", timeout_s=TIMEOUT_S)
     run(old if downgraded == "source" else new, "features", "downgrade", 4, "--yes")
     in_transaction(old, "orders").commit_transaction(TIMEOUT_S)
     wait_for(new, "shop", high_watermark=5)
@@ -34,7 +34,7 @@ def test_commits_are_copied_after_a_downgrade_has_ended_the_cuts(old, new, downg
 @pytest.mark.slow
 def test_a_promotion_waits_until_a_deletion_has_followed(old, new):
     create(new, "shop", old, "--topic", "orders", "--groups", ".*", "--sync-interval", 1)
-    eventually(lambda: status_of(new.client, "shop").is_at_cut, "a cut", TIMEOUT_S)
+    wait_until(lambda: status_of(new.client, "shop").is_at_cut, "a cut", timeout_s=TIMEOUT_S)
     run(old, "topics", "delete-records", "orders", "--before", 2, "--yes")
     run(new, "mirror", "promote", "shop")
     assert values(new, "orders") == [(2, "c")]
@@ -46,10 +46,12 @@ def test_a_topic_that_the_source_has_deleted_is_reported_and_leaves_the_failover
     create(new, "shop", old, "--topics", ".*", "--groups", ".*")
     old.delete_topic("carts")
     in_transaction(old, "orders").commit_transaction(TIMEOUT_S)
-    eventually(lambda: len(values(new, "orders")) == 4 and status_of(new.client, "shop").stop_reasons(), "a stop", TIMEOUT_S)
-    eventually(lambda: status_of(new.client, "shop").is_at_cut, "a cut", TIMEOUT_S)
+    wait_until(
+        lambda: len(values(new, "orders")) == 4 and status_of(new.client, "shop").stop_reasons(), "a stop", timeout_s=TIMEOUT_S
+    )
+    wait_until(lambda: status_of(new.client, "shop").is_at_cut, "a cut", timeout_s=TIMEOUT_S)
     old.kill(1)
-    eventually(lambda: is_silent(new), "retries of all partitions", TIMEOUT_S)
+    wait_until(lambda: is_silent(new), "retries of all partitions", timeout_s=TIMEOUT_S)
     report = data(new, "mirror", "failover", "shop")
     assert report["is_exactly_once"] and "no topic carts any more" in str(report["may_be_missing"])
 

@@ -12,9 +12,9 @@ from confluent_kafka import Consumer, KafkaException, Producer
 
 from quorumlog.admin import Admin
 from quorumlog.admin.transport import in_parallel
-from tests.clients.stage import eventually
 from tests.cluster.listeners import cluster_with
 from tests.mirror.operating import TIMEOUT_S, acl, data, run, values
+from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.nightly, pytest.mark.process, pytest.mark.timeout(1200)]
 
@@ -34,10 +34,6 @@ def mirror(cluster, command, *words, **options):
     return run(listener, "mirror", command, "shop", *words, "--command-config", cluster.login_file, **options)
 
 
-def until(condition, what):
-    eventually(condition, what, TIMEOUT_S)
-
-
 class Shop:
     """A till that writes orders, and an exactly-once service that writes an invoice for each."""
 
@@ -54,7 +50,7 @@ class Shop:
             thread.start()
         try:
             earlier = len(values(cluster, "orders"))
-            until(lambda: len(values(cluster, "invoices")) > earlier + 10, "new invoices")
+            wait_until(lambda: len(values(cluster, "invoices")) > earlier + 10, "new invoices", timeout_s=TIMEOUT_S)
             yield
         finally:
             stopping.set()
@@ -128,7 +124,11 @@ def test_there_and_back_twice(pair):
             mirror(west, "standby", "--source-config", east.login_file, "--truncate", "--yes")
             safe = set(shop.acknowledged)
             mirror(west, "verify")
-            until(lambda: data(west, "cluster", "health", status=None)["mirrors"]["shop"]["can_take_over"], "a ready standby")
+            wait_until(
+                lambda: data(west, "cluster", "health", status=None)["mirrors"]["shop"]["can_take_over"],
+                "a ready standby",
+                timeout_s=TIMEOUT_S,
+            )
             for node in east.nodes:
                 east.kill(node.node_id)
         report = json.loads(mirror(west, "failover", "--yes", "--output", "json").stdout)
@@ -138,7 +138,11 @@ def test_there_and_back_twice(pair):
         west.client.acls.delete([rule for rule in west.client.acls.describe() if rule.principal == "User:leaver"])
         with shop.running(west):
             in_parallel(east.start, [node.node_id for node in east.nodes])
-            until(lambda: mirror(east, *reverse, "--dry-run", status=None).exit_code == 0, "the timeouts of the old clients")
+            wait_until(
+                lambda: mirror(east, *reverse, "--dry-run", status=None).exit_code == 0,
+                "the timeouts of the old clients",
+                timeout_s=TIMEOUT_S,
+            )
             mirror(east, *reverse)
         mirror(east, "promote", "--yes")
         assert {rule.principal for rule in east.client.acls.describe()} == {"User:shop"}
@@ -147,5 +151,5 @@ def test_there_and_back_twice(pair):
     orders = set(numbers(east, "orders"))
     assert shop.acknowledged <= orders
     with shop.running(east):
-        until(lambda: orders <= set(numbers(east, "invoices")), "an invoice for each order")
+        wait_until(lambda: orders <= set(numbers(east, "invoices")), "an invoice for each order", timeout_s=TIMEOUT_S)
     assert {number for number, times in Counter(numbers(east, "invoices")).items() if times > 1} == set()

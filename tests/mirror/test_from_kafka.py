@@ -9,11 +9,11 @@ from confluent_kafka import Consumer, KafkaException
 from quorumlog.testing import LocalCluster
 from tests.clients.cache import LackingError
 from tests.clients.kafka_peer import KafkaCluster
-from tests.clients.stage import eventually
 from tests.cluster.barriers import wait_for_markers, wait_for_metadata
 from tests.mirror.operating import TIMEOUT_S, create, data, producer_of, read, run
 from tests.support.events import create_topic
 from tests.support.machine import leave_out
+from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.process, pytest.mark.needs("java"), pytest.mark.nightly, pytest.mark.timeout(900)]
 
@@ -75,7 +75,7 @@ def test_a_compacted_topic_with_aborted_transactions_is_mirrored_while_nodes_are
         with suppress(FileNotFoundError):
             return not any(b"replaced" in file.read_bytes() for file in files)
 
-    eventually(is_compacted, "Kafka has compacted each replica", TIMEOUT_S)
+    wait_until(is_compacted, "Kafka has compacted each replica", timeout_s=TIMEOUT_S)
     run(kafka, "configs", "alter", "topic", TOPIC, *(f"--set={name}={value}" for name, value in FROZEN.items()))
     wait_for_metadata(kafka.bootstrap_servers, is_kafka=True)
     frozen_ms = time.time() * 1000

@@ -11,9 +11,9 @@ from quorumlog.local.layout import ReservedPorts
 from quorumlog.node.features.mirror.sync import Sync
 from quorumlog.testing import Cluster
 from quorumlog.wire.identity import why_another_cluster
-from tests.clients.stage import eventually
 from tests.mirror.conftest import SETTINGS
 from tests.mirror.operating import TIMEOUT_S, acl, create, run, values, wait_for, write
+from tests.support.waiting import wait_until
 
 
 def test_an_identity_needs_no_permission_and_is_new_after_formatting(start):
@@ -65,8 +65,10 @@ def test_a_source_that_returns_empty_changes_nothing_until_it_is_accepted(rebuil
         run(new, "features", "upgrade", "--yes")
     run(new, "mirror", "resume", "copy")
 
-    eventually(lambda: status_of(new.client, "copy").source_change or not new.client.acls.describe(), "a round", TIMEOUT_S)
+    wait_until(
+        lambda: status_of(new.client, "copy").source_change or not new.client.acls.describe(), "a round", timeout_s=TIMEOUT_S
+    )
     assert (len(new.client.acls.describe()), values(new, "orders"), "carts" in new.topics()) == (1, [(0, "a")], False)
     assert "--accept-new-source" in run(new, "cluster", "health", status=1).output
     run(new, "mirror", "alter", "copy", "--source", source.bootstrap_servers, "--accept-new-source")
-    eventually(lambda: "carts" in new.topics() and not new.client.acls.describe(), "the new source", TIMEOUT_S)
+    wait_until(lambda: "carts" in new.topics() and not new.client.acls.describe(), "the new source", timeout_s=TIMEOUT_S)

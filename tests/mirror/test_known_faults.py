@@ -4,8 +4,8 @@ import pytest
 
 from quorumlog.admin import Admin, TopicPartition
 from quorumlog.testing import Cluster
-from tests.clients.stage import eventually
 from tests.mirror.operating import TIMEOUT_S, create, data, producer_of, run, values, wait_for, write
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
 PLACE = TopicPartition("t", 0)
@@ -44,7 +44,9 @@ def fill(cluster, count, size=1, **options):
 
 
 def wait_for_log(admin, start, end):
-    eventually(lambda: admin.topics.watermarks([PLACE])[PLACE] == (start, end), f"the log is {start} to {end}", TIMEOUT_S)
+    wait_until(
+        lambda: admin.topics.watermarks([PLACE])[PLACE] == (start, end), f"the log is {start} to {end}", timeout_s=TIMEOUT_S
+    )
 
 
 def committed(admin):
@@ -84,7 +86,7 @@ def test_what_the_source_loses_during_a_pause_stops_the_partition(old, new, ther
     fill(old, 10)
     there.topics.delete_records({PLACE: 5 if reason == "before they were copied" else 0})
     run(new, "mirror", "resume", "m")
-    eventually(lambda: reason in run(new, "cluster", "health", status=None).output, reason, TIMEOUT_S)
+    wait_until(lambda: reason in run(new, "cluster", "health", status=None).output, reason, timeout_s=TIMEOUT_S)
     wait_for(new, "m", state="stopped")
     assert values(new, "t") == [(0, "a")]
 
@@ -93,7 +95,7 @@ def test_no_group_is_beyond_the_end_after_a_failover(old, new, there, here):
     fill(old, 500, size=1000)
     there.groups.commit("g", {PLACE: 500})
     create(new, "m", old, "--topic", "t", "--groups", "g", "--throttle", 1000)
-    eventually(lambda: committed(here), "the group has an offset", TIMEOUT_S)
+    wait_until(lambda: committed(here), "the group has an offset", timeout_s=TIMEOUT_S)
     (copy,) = data(new, "mirror", "failover", "m")["partitions"]
     assert copy["lag_records"] > 0
     assert committed(here) <= len(values(new, "t")) < 500
@@ -105,7 +107,7 @@ def test_an_emptied_partition_keeps_its_offsets_and_old_timestamps_are_accepted(
     there.topics.delete_records({PLACE: 500})
     create(new, "m", old, "--topic", "t", "--groups", "g")
     wait_for_log(here, 500, 500)
-    eventually(lambda: committed(here) == 500, "the group is at the end", TIMEOUT_S)
+    wait_until(lambda: committed(here) == 500, "the group is at the end", timeout_s=TIMEOUT_S)
     pause(new)
     run(old, "configs", "alter", "topic", "t", "--set", "retention.ms=-1")
     fill(old, 1, timestamp=1_000_000)
@@ -121,21 +123,21 @@ def test_offsets_follow_while_the_only_bootstrap_server_is_down(old, new, there,
     there.groups.commit("g", {PLACE: 10})
     words = ("--source", old.nodes[victim - 1].kafka, "--topic", "t", "--groups", "g", "--sync-interval", 0.1)
     run(new, "mirror", "create", "m", *words)
-    eventually(lambda: committed(here) == 10, "the first offset", TIMEOUT_S)
+    wait_until(lambda: committed(here) == 10, "the first offset", timeout_s=TIMEOUT_S)
     old.kill(victim)
     there.groups.commit("g", {PLACE: 20})
-    eventually(lambda: committed(here) == 20, "the second offset", TIMEOUT_S)
+    wait_until(lambda: committed(here) == 20, "the second offset", timeout_s=TIMEOUT_S)
 
 
 def test_the_offsets_of_a_lagging_group_follow_after_a_restart(old, new, there, here):
     fill(old, 100)
     there.groups.commit("g", {PLACE: 10})
     create(new, "m", old, "--topic", "t", "--groups", "g")
-    eventually(lambda: committed(here) == 10, "the first offset", TIMEOUT_S)
+    wait_until(lambda: committed(here) == 10, "the first offset", timeout_s=TIMEOUT_S)
     for node in (1, 2, 3):
         new.restart(node)
     there.groups.commit("g", {PLACE: 20})
-    eventually(lambda: committed(here) == 20, "the second offset", TIMEOUT_S)
+    wait_until(lambda: committed(here) == 20, "the second offset", timeout_s=TIMEOUT_S)
 
 
 def test_a_frozen_source_holds_up_neither_a_restart_nor_a_failover(old, new, here):

@@ -7,8 +7,8 @@ from quorumlog.admin.configs import Resource
 from quorumlog.admin.mirrors import comparing
 from quorumlog.admin.schemas.registry import Registry
 from quorumlog.testing import MemoryObjects
-from tests.clients.stage import eventually
 from tests.mirror.operating import TIMEOUT_S, acl, create, data, run, values, write
+from tests.support.waiting import wait_until
 
 ORDERS = TopicPartition("orders", 0)
 LETTERS = {"errors.deadletterqueue.group.enable": "true"}
@@ -28,7 +28,9 @@ def test_after_a_failover_groups_wait_only_for_what_was_copied(old, new):
     old.client.topics.add_partitions("orders", 2)
     old.client.configs.alter(Resource.topic("orders"), {"quorumlog.growth": "1>2:60;2>4"})
     create(new, "standby", old, "--topic", "orders")
-    eventually(lambda: new.client.configs.of_topic("orders")["quorumlog.growth"] == "1>2:3;2>4", "the growth", TIMEOUT_S)
+    wait_until(
+        lambda: new.client.configs.of_topic("orders")["quorumlog.growth"] == "1>2:3;2>4", "the growth", timeout_s=TIMEOUT_S
+    )
     assert "topic orders is growing in order" in run(new, "mirror", "failover", "standby").output
 
 
@@ -38,7 +40,7 @@ def test_a_promotion_names_each_group_that_differs(old, new):
     old.client.shares.reset("app-workers", {ORDERS: 1})
     new.client.groups.commit("app-workers", {TopicPartition(new.create_topic("own"), 0): 0})
     create(new, "move", old, "--topic", "orders", "--groups", "app-.*")
-    eventually(lambda: new.client.groups.offsets("app-deleted") == {ORDERS: 1}, "the offset", TIMEOUT_S)
+    wait_until(lambda: new.client.groups.offsets("app-deleted") == {ORDERS: 1}, "the offset", timeout_s=TIMEOUT_S)
     for group in ("app-tried", "not-selected"):
         new.client.groups.commit(group, {ORDERS: 3})
     new.client.groups.commit("app-at-the-start", {ORDERS: 0})

@@ -6,11 +6,11 @@ from quorumlog.admin import Admin, TopicPartition
 from quorumlog.admin.configs import Resource
 from tests.clients.cache import LackingError
 from tests.clients.kafka_peer import KafkaCluster
-from tests.clients.stage import eventually
 from tests.docs.blocks import ROOT, follow
 from tests.mirror.old_kafka import OldKafka
 from tests.mirror.operating import TIMEOUT_S, acl, create, data, producer_of, read, wait_for, write
 from tests.support.machine import leave_out
+from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.process, pytest.mark.needs("java"), pytest.mark.nightly, pytest.mark.timeout(900)]
 
@@ -28,7 +28,7 @@ KAFKAS = {
 def kafka(request):
     try:
         with KAFKAS[request.param]() as cluster, Admin(cluster.bootstrap_servers, timeout_s=TIMEOUT_S) as cluster.client:
-            eventually(lambda: cluster.client.metadata().brokers, "the broker has registered", TIMEOUT_S)
+            wait_until(lambda: cluster.client.metadata().brokers, "the broker has registered", timeout_s=TIMEOUT_S)
             yield cluster
     except LackingError as error:
         leave_out(str(error))

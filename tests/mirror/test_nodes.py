@@ -1,7 +1,6 @@
 """The nodes' side of a mirror, between two clusters in memory, controlled by its settings alone."""
 
 import json
-import time
 from urllib.request import Request, urlopen
 
 import pytest
@@ -14,6 +13,7 @@ from quorumlog.admin.errors import AdminError
 from quorumlog.registry.state import SKIPPED_IDS
 from quorumlog.testing import Cluster
 from quorumlog.wire.ids import TopicPartition
+from tests.support.waiting import wait_until
 
 WEST, ORDERS = Resource(Kind.MIRROR, "west"), TopicPartition("orders", 0)
 SETTINGS = {"authorization": "acl", "super_users": "User:ANONYMOUS"}
@@ -45,7 +45,7 @@ class Pair:
 
     def end(self):
         self.set(state="ended")
-        until(lambda: not any(state["topics"] for state in self.states()))
+        wait_until(lambda: not any(state["topics"] for state in self.states()))
 
 
 @pytest.fixture
@@ -55,14 +55,6 @@ def pair():
         with pair.there, pair.here:
             pair.there.topics.create("orders", partitions=1, configs={"retention.ms": "-1"})
             yield pair
-
-
-def until(condition):
-    deadline = time.monotonic() + 60
-    while not (result := condition()):
-        assert time.monotonic() < deadline
-        time.sleep(0.05)
-    return result
 
 
 def produce(cluster, *values, topic="orders", partition=0):
@@ -78,16 +70,16 @@ def test_records_partitions_settings_and_the_start_follow_through_a_fail_over(pa
     produce(pair.source, b"a", b"b", b"c")
     pair.there.topics.delete_records({ORDERS: 1})
     pair.create(topics_pattern="ord.*")
-    until(pair.is_copied)
+    wait_until(pair.is_copied)
     pair.target.kill(pair.target.leader("orders"))
     pair.there.topics.add_partitions("orders", 2)
     pair.there.configs.alter(Resource.topic("orders"), {"retention.ms": "86400000"})
     produce(pair.source, b"d")
     produce(pair.source, b"e", partition=1)
     pair.there.topics.delete_records({ORDERS: 2})
-    until(pair.is_copied)
+    wait_until(pair.is_copied)
     assert [(one.partition, one.offset) for one in pair.target.records("orders")] == [(0, 2), (0, 3), (1, 0)]
-    until(lambda: pair.here.configs.of_topic("orders")["retention.ms"] == "86400000")
+    wait_until(lambda: pair.here.configs.of_topic("orders")["retention.ms"] == "86400000")
 
 
 def test_a_mirrored_topic_takes_producers_only_after_its_end_which_aborts_transactions(pair):
@@ -98,7 +90,7 @@ def test_a_mirrored_topic_takes_producers_only_after_its_end_which_aborts_transa
     transactional.produce("orders", b"open")
     assert transactional.flush(60) == 0
     pair.create(topics="orders")
-    until(lambda: any(one["open_transactions"] for state in pair.states() for one in state["partitions"]))
+    wait_until(lambda: any(one["open_transactions"] for state in pair.states() for one in state["partitions"]))
     assert [error.code() for error in produce(pair.target, b"refused")] == [KafkaError.POLICY_VIOLATION]
     for change, reason in [
         (lambda: pair.here.topics.add_partitions("orders", 2), "gets its partitions from mirror west"),
@@ -120,19 +112,19 @@ def test_a_mirrored_topic_takes_producers_only_after_its_end_which_aborts_transa
 def test_a_stopped_partition_says_why_and_is_repaired_by_deleting_its_topic(pair):
     produce(pair.source, b"old")
     pair.create(topics="orders")
-    until(pair.is_copied)
+    wait_until(pair.is_copied)
     pair.set(state="paused")
     produce(pair.source, b"missed")
     pair.there.topics.delete_records({ORDERS: 2})
     pair.set(state="running")
-    assert "deleted the offsets 1 to 1" in until(pair.stops)[0]
+    assert "deleted the offsets 1 to 1" in wait_until(pair.stops)[0]
     pair.source.delete_topic("orders")
     pair.there.topics.create("orders", partitions=1)
     produce(pair.source, b"new", b"newer")
-    until(lambda: any("created it again" in stop for stop in pair.stops()))
+    wait_until(lambda: any("created it again" in stop for stop in pair.stops()))
     assert [one.value for one in pair.target.records("orders")] == [b"old"]
     pair.here.topics.delete("orders")
-    until(pair.is_copied)
+    wait_until(pair.is_copied)
 
 
 def test_an_existing_topic_is_taken_over_only_on_request_and_stops_if_it_differs(pair):
@@ -140,10 +132,10 @@ def test_an_existing_topic_is_taken_over_only_on_request_and_stops_if_it_differs
     produce(pair.target, b"ours")
     produce(pair.source, b"theirs")
     pair.create(topics="orders,misspelt")
-    until(lambda: len(pair.problems()) == 2)
+    wait_until(lambda: len(pair.problems()) == 2)
     assert ["no such topic" in pair.problems()[0], "exists here" in pair.problems()[1]] == [True, True]
     pair.set(topics_existing="orders")
-    assert "other records at offset 0" in until(pair.stops)[0]
+    assert "other records at offset 0" in wait_until(pair.stops)[0]
     assert [one.value for one in pair.target.records("orders")] == [b"ours"]
 
 
@@ -162,17 +154,17 @@ def test_offsets_acls_and_schemas_follow_on_request(pair):
     pair.there.acls.create([reading("orders"), reading("other")])
     registry(pair.source, "/subjects/first/versions", {"schema": '"int"'})
     pair.create(topics="orders", groups_pattern="billing.*", acls="true", schemas="true")
-    until(lambda: [pair.here.groups.offsets(one) for one in ("billing", "billing-ahead")] == [{ORDERS: 1}, {ORDERS: 2}])
+    wait_until(lambda: [pair.here.groups.offsets(one) for one in ("billing", "billing-ahead")] == [{ORDERS: 1}, {ORDERS: 2}])
     assert pair.here.groups.offsets("other") == {}
     pair.here.groups.commit("billing", {ORDERS: 2})  # it has moved here early, and is not set back
     pair.there.groups.commit("billing-ahead", {ORDERS: 0})
-    until(lambda: pair.here.groups.offsets("billing-ahead") == {ORDERS: 0})
+    wait_until(lambda: pair.here.groups.offsets("billing-ahead") == {ORDERS: 0})
     assert pair.here.groups.offsets("billing") == {ORDERS: 2}
-    until(lambda: pair.here.acls.describe() == [reading("orders")])
+    wait_until(lambda: pair.here.acls.describe() == [reading("orders")])
     pair.there.acls.delete([reading("orders")])
-    until(lambda: pair.here.acls.describe() == [])
+    wait_until(lambda: pair.here.acls.describe() == [])
     second = registry(pair.source, "/subjects/second/versions", {"schema": '"long"'})["id"]
-    until(lambda: registry(pair.target, "/subjects") == ["first", "second"])
+    wait_until(lambda: registry(pair.target, "/subjects") == ["first", "second"])
     with pytest.raises(OSError, match="422") as refused:
         registry(pair.target, "/subjects/third/versions", {"schema": '"string"'})
     with refused.value as response:
@@ -184,19 +176,19 @@ def test_offsets_acls_and_schemas_follow_on_request(pair):
 def test_a_full_disk_still_deletes_what_the_source_has_deleted(pair):
     produce(pair.source, b"a", b"b")
     pair.create(topics="orders")
-    until(pair.is_copied)
+    wait_until(pair.is_copied)
     for node in (1, 2, 3):
         pair.target.fill_disk(node)
     produce(pair.source, b"c")
-    until(lambda: any("is full" in (one["reason"] or "") for state in pair.states() for one in state["partitions"]))
+    wait_until(lambda: any("is full" in (one["reason"] or "") for state in pair.states() for one in state["partitions"]))
     pair.there.topics.delete_records({ORDERS: 1})
-    until(lambda: [one.value for one in pair.target.records("orders")] == [b"b"])
+    wait_until(lambda: [one.value for one in pair.target.records("orders")] == [b"b"])
 
 
 def test_a_password_is_not_shown_logged_or_sent_to_another_server(pair):
     login = {"security_protocol": "SASL_PLAINTEXT", "sasl_username": "mirror", "sasl_password": "never shown"}
     pair.create(topics="orders", **login)
-    assert "the login has failed" in until(pair.problems)[0]
+    assert "the login has failed" in wait_until(pair.problems)[0]
     shown = [pair.here.configs.describe(WEST), pair.states(), *map(pair.target.log, (1, 2, 3))]
     assert "never shown" not in repr(shown)
     with pytest.raises(AdminError, match=r"must give sasl\.password again"):

@@ -7,8 +7,9 @@ import pytest
 from quorumlog.admin.backup.create import TORN
 from quorumlog.admin.mirrors import ending
 from quorumlog.admin.mirrors.status import Copy, MirrorStatus, resource_of, status_of
-from tests.mirror.operating import data, run, wait_for, write
-from tests.mirror.test_standby import standby, until
+from tests.mirror.operating import TIMEOUT_S, data, run, wait_for, write
+from tests.mirror.test_standby import standby
+from tests.support.waiting import wait_until
 
 
 @pytest.mark.slow
@@ -44,7 +45,7 @@ def test_an_empty_primary_follows_its_standby_only_after_the_failover(old, new, 
     standby(new, old)
     empty = start()
     new.client.configs.alter(resource_of("shop"), {"bootstrap.servers": empty.bootstrap_servers})
-    until(lambda: status_of(new.client, "shop").source_change)
+    wait_until(lambda: status_of(new.client, "shop").source_change, timeout_s=TIMEOUT_S)
     assert "`quorumlog mirror failover shop` against the source" in standby(empty, new, status=1).output
     assert "--accept-new-source" not in run(new, "mirror", "failover", "shop").output
     standby(empty, new)
@@ -58,7 +59,7 @@ def test_the_report_of_a_failover_does_not_advise_deleting_the_last_copy(old, ne
     old.delete_topic("orders")
     old.create_topic("orders")
     problems = ("topic carts: the source has no such topic", "topic orders: the source has created it again")
-    until(lambda: all(problem in str(status_of(new.client, "shop").problems) for problem in problems))
+    wait_until(lambda: all(problem in str(status_of(new.client, "shop").problems) for problem in problems), timeout_s=TIMEOUT_S)
     assert "mirror alter" not in str(ending.obstacles(status_of(new.client, "shop")))
     report = str(data(new, "mirror", "failover", "shop")["may_be_missing"])
     assert all(problem in report for problem in problems) and "delete it" not in report

@@ -19,9 +19,9 @@ from quorumlog.admin.subscriptions import control, stored
 from quorumlog.node.features.mirror.users import compare_users
 from quorumlog.wire.codes import ErrorCode
 from quorumlog.wire.cursor import TEXT_BYTES_MAX
-from tests.clients.stage import eventually
 from tests.mirror.operating import TIMEOUT_S, acl, create, data, run, values, wait_for, write
 from tests.mirror.test_consistency import in_transaction
+from tests.support.waiting import wait_until
 
 ORDERS = TopicPartition("orders", 0)
 
@@ -30,10 +30,6 @@ def standby(cluster, source, *words, **options):
     return run(
         cluster, "mirror", "standby", "shop", "--source", source.bootstrap_servers, "--sync-interval", 0.1, *words, **options
     )
-
-
-def until(condition):
-    eventually(condition, "the standby", TIMEOUT_S)
 
 
 def is_ready(cluster):
@@ -79,7 +75,7 @@ def test_what_was_dropped_after_a_failover_does_not_return_with_the_switch_back(
     assert (old.client.acls.describe(), old.client.groups.offsets("billing")) == ([], {ORDERS: 1})
     assert (old.topics(), values(old, "orders"), subscription_states(old)) == (new.topics(), values(new, "orders"), states)
     standby(new, old)
-    until(lambda: is_ready(new))
+    wait_until(lambda: is_ready(new), timeout_s=TIMEOUT_S)
 
 
 @pytest.mark.slow
@@ -87,9 +83,12 @@ def test_a_promotion_waits_for_a_group_whose_members_here_keep_its_offsets_out(o
     standby(new, old)
     with Consumer({"bootstrap.servers": new.bootstrap_servers, "group.id": "billing", "enable.auto.commit": False}) as forgotten:
         forgotten.subscribe(["orders"])
-        until(lambda: forgotten.poll(0.05) or forgotten.assignment())
+        wait_until(lambda: forgotten.poll(0.05) or forgotten.assignment(), timeout_s=TIMEOUT_S)
         old.client.groups.commit("billing", {ORDERS: 2})
-        until(lambda: any("group billing" in obstacle for obstacle in ending.obstacles(status_of(new.client, "shop"))))
+        wait_until(
+            lambda: any("group billing" in obstacle for obstacle in ending.obstacles(status_of(new.client, "shop"))),
+            timeout_s=TIMEOUT_S,
+        )
         assert not is_ready(new)
     run(new, "mirror", "promote", "shop")
     assert new.client.groups.offsets("billing") == {ORDERS: 2}
@@ -113,7 +112,7 @@ def test_the_cluster_that_took_over_last_follows_the_other_only_on_request(old, 
         assert "it is the primary" in standby(primary, former, "--truncate", "--yes", status=1).output
         assert len(values(primary, "orders")) == len(values(former, "orders")) + 1
     standby(old, new, "--truncate", "--yes", "--discard-takeover")
-    until(lambda: is_ready(old) and values(old, "orders") == values(new, "orders"))
+    wait_until(lambda: is_ready(old) and values(old, "orders") == values(new, "orders"), timeout_s=TIMEOUT_S)
 
 
 @pytest.mark.slow
@@ -158,11 +157,11 @@ def test_a_user_who_is_missing_or_revoked_is_a_finding(start):
     health = run(new, "cluster", "health").output
     assert "'ann' could not log in" in health and "not ready to take over" in health
     new.client.users.create("ann", "made-up")
-    until(lambda: is_ready(new))
+    wait_until(lambda: is_ready(new), timeout_s=TIMEOUT_S)
     old.client.users.delete("ann")
-    until(lambda: "'ann' can log in only here" in run(new, "cluster", "health").output)
+    wait_until(lambda: "'ann' can log in only here" in run(new, "cluster", "health").output, timeout_s=TIMEOUT_S)
     old.client.users.create("ann", "another")
-    until(lambda: "'ann' has a new password at the source" in run(new, "cluster", "health").output)
+    wait_until(lambda: "'ann' has a new password at the source" in run(new, "cluster", "health").output, timeout_s=TIMEOUT_S)
 
 
 @pytest.mark.slow
@@ -173,9 +172,11 @@ def test_a_changed_password_is_a_finding_also_after_a_change_of_roles(start):
     standby(new, old)
     for first, second, finding in ((old, new, "new password at the source"), (new, old, "new password only here")):
         first.client.users.create("ann lee", finding, replace=True)
-        until(lambda finding=finding: finding in run(new, "cluster", "health").output and not is_ready(new))
+        wait_until(
+            lambda finding=finding: finding in run(new, "cluster", "health").output and not is_ready(new), timeout_s=TIMEOUT_S
+        )
         second.client.users.create("ann lee", finding, replace=True)
-        until(lambda: is_ready(new))
+        wait_until(lambda: is_ready(new), timeout_s=TIMEOUT_S)
     run(new, "mirror", "failover", "shop")
     new.client.users.create("ann lee", "rotated", replace=True)
     assert "'ann lee' has a new password at the source" in standby(old, new).output
@@ -199,7 +200,9 @@ def test_a_mirror_of_rules_adopts_the_copies_of_an_earlier_one_and_no_local_rule
         acl(cluster, "ann", "read", "topic:orders")
     create(new, "second", old, "--topics", "none", "--rules")
     old.client.acls.delete(old.client.acls.describe())
-    until(lambda: any("User:ann" in difference for difference in status_of(new.client, "second").differences))
+    wait_until(
+        lambda: any("User:ann" in difference for difference in status_of(new.client, "second").differences), timeout_s=TIMEOUT_S
+    )
     assert [rule.principal for rule in new.client.acls.describe()] == ["User:ann"]
 
 

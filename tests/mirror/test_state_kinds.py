@@ -13,8 +13,8 @@ from quorumlog.node.features.mirror import owned, topics
 from quorumlog.node.features.mirror.source import SourceError
 from quorumlog.wire.lineage import Fork
 from quorumlog.wire.reports import LINEAGE, forks_in
-from tests.clients.stage import eventually
 from tests.mirror.operating import TIMEOUT_S, acl, create, data, producer_of, run, values, wait_for, write
+from tests.support.waiting import wait_until
 
 ORDERS = TopicPartition("orders", 0)
 DELAYS = {"quorumlog.delay.enable": "true"}
@@ -27,24 +27,20 @@ def send(cluster, topic, *records):
         assert producer.flush(TIMEOUT_S) == 0
 
 
-def until(condition):
-    eventually(condition, "the mirror", TIMEOUT_S)
-
-
 def test_a_timer_fires_once_and_only_after_the_promotion_and_an_event_is_not_doubled(old, new):
     old.create_topic("later", configs=DELAYS | {"quorumlog.dedup.window.ms": "86400000"})
     send(old, "later", ("event", {"event-id": "1"}), ("due", {"deliver-after-ms": "1"}))
-    until(lambda: len(values(old, "later")) == 2)
+    wait_until(lambda: len(values(old, "later")) == 2, timeout_s=TIMEOUT_S)
     send(old, "later", ("timer", {"deliver-after-ms": "3600000"}))
     create(new, "move", old, "--topic", "later")
-    until(lambda: new.client.delays.counts("later")[0].waiting == 1 and len(values(new, "later")) == 2)
+    wait_until(lambda: new.client.delays.counts("later")[0].waiting == 1 and len(values(new, "later")) == 2, timeout_s=TIMEOUT_S)
     new.advance(7200)
     assert "agrees" in run(new, "mirror", "verify", "move").output
     assert "have both delayed records" in run(new, "features", "downgrade", 3, "--unsafe", "--yes", status=1).output
     assert len(values(new, "later")) == 2
     run(new, "mirror", "promote", "move")
     send(new, "later", ("event", {"event-id": "1"}))
-    until(lambda: new.client.delays.counts("later")[0].waiting == 0 and len(values(new, "later")) > 2)
+    wait_until(lambda: new.client.delays.counts("later")[0].waiting == 0 and len(values(new, "later")) > 2, timeout_s=TIMEOUT_S)
     assert [value for _, value in values(new, "later")] == ["event", "due", "timer"]
 
 
@@ -65,7 +61,7 @@ def test_a_subscription_arrives_paused_with_its_queue_its_dead_letters_and_its_s
         secret = control.rotate(old.client, "hooks", overlap_ms=3_600_000)
     create(new, "move", old, "--topics", ".*", "--groups", ".*")
     old.client.shares.reset("hooks", {ORDERS: 1})
-    until(lambda: new.client.shares.starts(["hooks"])["hooks"])
+    wait_until(lambda: new.client.shares.starts(["hooks"])["hooks"], timeout_s=TIMEOUT_S)
     assert "promote dlq.hooks with" in run(new, "mirror", "promote", "move", "--topic", "orders", status=1).output
     ended = data(new, "mirror", "promote", "move")
     assert "pause them first" in create(old, "back", new, "--topic", "orders", status=1).output
@@ -110,7 +106,7 @@ def test_an_acl_that_was_copied_at_level_3_is_still_revoked_at_level_4(old, new)
     run(new, "features", "upgrade", "--yes")
     assert len(new.client.acls.describe()) == 1
     old.client.acls.delete(old.client.acls.describe())
-    until(lambda: new.client.acls.describe() == [])
+    wait_until(lambda: new.client.acls.describe() == [], timeout_s=TIMEOUT_S)
 
 
 def test_a_later_change_of_the_mirror_does_not_open_a_tenant(old, new):
@@ -185,7 +181,7 @@ def test_what_an_operator_creates_in_place_of_a_refused_copy_stays(old, new):
 def test_level_3_promotes_a_topic_whose_delayed_records_are_all_delivered(old, new):
     run(new, "features", "downgrade", 3, "--yes")
     send(old, old.create_topic("later", configs=DELAYS), ("due", {"deliver-after-ms": "1"}))
-    until(lambda: values(old, "later"))
+    wait_until(lambda: values(old, "later"), timeout_s=TIMEOUT_S)
     old.client.configs.alter(Resource.topic("later"), dict.fromkeys(DELAYS, "false"))
     create(new, "move", old, "--topic", "later")
     run(new, "mirror", "promote", "move")

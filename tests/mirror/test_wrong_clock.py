@@ -8,8 +8,8 @@ from confluent_kafka import Consumer, TopicPartition
 
 from quorumlog.coordinators.groups.shard import GroupShard
 from quorumlog.node.clocks.agreed_clock import AgreedClock
-from tests.clients.stage import eventually
 from tests.mirror.operating import TIMEOUT_S, create, producer_of
+from tests.support.waiting import wait_until
 
 HOUR_MS = 3_600_000
 COPIES = 10  # after the first ones, the offsets of a transactional group arrive with the cuts
@@ -39,5 +39,5 @@ def test_copied_offsets_have_the_agreed_time(old, new, in_transaction):
         patch.object(GroupShard, "copy_offsets", autospec=True, side_effect=GroupShard.copy_offsets) as copy_offsets,
     ):
         create(new, "standby", old, "--topic", "orders", "--groups", ".*")
-        eventually(lambda: len(copy_offsets.call_args_list) >= COPIES, "the copies of the offsets", TIMEOUT_S)
+        wait_until(lambda: len(copy_offsets.call_args_list) >= COPIES, "the copies of the offsets", timeout_s=TIMEOUT_S)
     assert {call.args[-1] for call in copy_offsets.call_args_list} == {agreed_ms}

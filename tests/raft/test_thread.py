@@ -17,6 +17,7 @@ from quorumlog.raft.thread import QuorumThread
 from tests.fakes.disk import SimDisk
 from tests.fakes.store import SimStore
 from tests.raft.cluster import EventListener, ListMachine
+from tests.support.waiting import wait_until
 
 WAIT_S = 30.0
 
@@ -68,12 +69,6 @@ class Process:
     def pump(self) -> None:
         self.delivered.get(timeout=WAIT_S)()
 
-    def until(self, condition: Callable[[], bool]) -> None:
-        deadline = time.monotonic() + WAIT_S
-        while not condition():
-            assert time.monotonic() < deadline, self.thread.status()
-            time.sleep(0.002)
-
 
 @pytest.fixture
 def alone() -> Iterator[Process]:
@@ -95,14 +90,16 @@ def test_three_threads_elect_and_commit() -> None:
         process.thread.start()
     try:
         leader = network[1]
-        leader.until(lambda: leader.thread.status().active)
+        wait_until(lambda: leader.thread.status().active, leader.thread.status, timeout_s=WAIT_S, pause_s=0.002)
         answers: list[tuple[ProposeOutcome, int, str]] = []
         leader.thread.propose(b"a", lambda outcome, index: answers.append((outcome, index, threading.current_thread().name)))
         while not answers:
             leader.pump()
         assert answers[0][0] is ProposeOutcome.COMMITTED and answers[0][2] != "raft"
         for process in network.values():
-            process.until(lambda process=process: process.machine.items == ["a"])  # type: ignore[misc]
+            wait_until(
+                lambda process=process: process.machine.items == ["a"], process.thread.status, timeout_s=WAIT_S, pause_s=0.002
+            )
     finally:
         stopped = [process.thread.stop(WAIT_S) for process in network.values()]
         assert all(stopped)
@@ -117,7 +114,7 @@ def test_proposals_of_one_round_share_a_sync(alone: Process) -> None:
     answers: list[ProposeOutcome] = []
     hold = threading.Event()
     alone.thread.start()
-    alone.until(lambda: alone.thread.status().active)
+    wait_until(lambda: alone.thread.status().active, alone.thread.status, timeout_s=WAIT_S, pause_s=0.002)
     alone.thread.post(wait_for, hold)
     for i in range(20):
         alone.thread.propose(f"p{i}".encode(), lambda outcome, index: answers.append(outcome))
@@ -149,7 +146,7 @@ def test_stopping_answers_everyone() -> None:
     network[1] = Process(1, (1,), network)
     process, answers = network[1], []
     process.thread.start()
-    process.until(lambda: process.thread.status().active)
+    wait_until(lambda: process.thread.status().active, process.thread.status, timeout_s=WAIT_S, pause_s=0.002)
     process.thread.propose(b"x", lambda outcome, index: answers.append(outcome))
     assert process.thread.stop(WAIT_S)
     process.pump()
@@ -161,7 +158,7 @@ def test_failing_storage_is_fatal_and_ends_the_thread() -> None:
     """A sync that fails reaches on_fatal, and nothing is answered after it."""
     process = Process(1, (1,), {})
     process.thread.start()
-    process.until(lambda: process.thread.status().active)
+    wait_until(lambda: process.thread.status().active, process.thread.status, timeout_s=WAIT_S, pause_s=0.002)
     answers: list[ProposeOutcome] = []
     process.store.fail_next("sync")
     process.thread.propose(b"x", lambda outcome, index: answers.append(outcome))

@@ -18,9 +18,9 @@ import yaml
 
 from quorumlog.local.processes import spawn
 from quorumlog.testing import Controls
-from tests.cluster.raw import eventually
 from tests.node.telemetry.test_monitoring import RULES
 from tests.streams.pipelines.workers import free_port
+from tests.support.waiting import wait_until
 
 EXPRESSIONS = {rule["alert"]: rule["expr"] for rule in RULES}
 QUICK_DISCOVERY = "--scrape.discovery-reload-interval=100ms"  # or the first scrape waits for 5 s
@@ -73,7 +73,7 @@ def scraping(cluster: Controls, directory: Path, interval_s: int) -> Iterator[Pr
         command = [shutil.which("prometheus"), *files, QUICK_DISCOVERY, f"--web.listen-address={address}"]
         with spawn(command, directory / "log", dict(os.environ), die_with_parent=True) as process:
             try:
-                eventually(lambda: prometheus.has_scraped(len(cluster.nodes)))
+                wait_until(lambda: prometheus.has_scraped(len(cluster.nodes)))
                 yield prometheus
             finally:
                 process.kill()

@@ -15,6 +15,7 @@ from quorumlog.cli.main import quorumlog
 from quorumlog.testing import Controls
 from tests.runbook.alerts import EXPRESSIONS, Prometheus, expression_of
 from tests.runbook.pages import Entry
+from tests.support.waiting import wait_until
 
 PROGRAM = (sys.executable, "-P", "-c", "from quorumlog.cli.main import main; main()")
 TIMEOUT_S = 90
@@ -137,7 +138,4 @@ class Operator:
 
 
 def _wait_while(problem: Callable[[], object], complaint: str) -> None:
-    deadline = time.monotonic() + TIMEOUT_S
-    while found := problem():
-        assert time.monotonic() < deadline, f"{complaint}: {found}"
-        time.sleep(PAUSE_S)
+    wait_until(lambda: not problem(), lambda: f"{complaint}: {problem()}", timeout_s=TIMEOUT_S, pause_s=PAUSE_S)

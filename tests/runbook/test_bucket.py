@@ -6,8 +6,8 @@ import pytest
 
 from quorumlog.admin import Admin, TopicPartition
 from quorumlog.testing import LocalCluster
-from tests.cluster.raw import eventually
 from tests.runbook.stage import SCENARIO, change_file, commit, reconfigure, values_of
+from tests.support.waiting import wait_until
 from tests.tiering.shop import QUICK, TIERED, wait_uploaded
 
 pytestmark = SCENARIO
@@ -153,7 +153,7 @@ def test_a_new_bucket_is_used_when_it_has_the_owner_object(follow, cluster, buck
         operator.sees_recovery()
         upload(cluster, b"later")
         assert values_of(cluster, "orders") == [b"first", b"later"]
-        assert eventually(lambda: objects_with(bucket, b"first"))
+        assert wait_until(lambda: objects_with(bucket, b"first"))
 
 
 def lose_second_record(cluster, bucket):

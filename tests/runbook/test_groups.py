@@ -10,8 +10,8 @@ from quorumlog.admin import Admin, TopicPartition
 from quorumlog.node.features.lag.feature import READERS_MAX
 from quorumlog.testing import LocalCluster
 from tests.cli.test_share_groups import receive, worker
-from tests.cluster.raw import eventually
 from tests.runbook.stage import SCENARIO, commit, values_of
+from tests.support.waiting import wait_until
 
 pytestmark = SCENARIO
 
@@ -139,4 +139,4 @@ def test_dead_letters_are_written_when_their_topic_exists_again(follow, cluster)
         cluster.create_topic("dlq.jobs", partitions=1, configs=FOR_DEAD_LETTERS)
 
         operator.sees_recovery()
-        eventually(lambda: len(values_of(cluster, "dlq.jobs")) == 1)
+        wait_until(lambda: len(values_of(cluster, "dlq.jobs")) == 1)

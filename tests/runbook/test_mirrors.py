@@ -7,9 +7,9 @@ import pytest
 
 from quorumlog.local.layout import ReservedPorts
 from quorumlog.testing import LocalCluster
-from tests.cluster.raw import eventually
 from tests.mirror.operating import create, run, wait_for
 from tests.runbook.stage import SCENARIO, commit, values_of
+from tests.support.waiting import wait_until
 
 pytestmark = SCENARIO
 
@@ -85,7 +85,7 @@ def test_a_mirror_catches_up_when_it_reaches_the_source(follow, source, cluster)
 
         commit(source, "orders", b"third")
         operator.sees_recovery()
-        eventually(lambda: values_of(cluster, "orders") == [b"first", b"second", b"third"])
+        wait_until(lambda: values_of(cluster, "orders") == [b"first", b"second", b"third"])
 
 
 def test_a_topic_that_the_source_lacks_is_deselected(follow, source, cluster):
@@ -118,7 +118,7 @@ def test_a_source_that_returns_empty_gets_its_records_back(follow, request):
                 operator.run("quorumlog mirror standby NAME", *addresses, fill=MIRROR)
 
                 operator.sees_recovery()
-                eventually(lambda: values_of(empty, "orders") == [b"first"])
+                wait_until(lambda: values_of(empty, "orders") == [b"first"])
 
 
 def test_a_source_that_has_only_recreated_its_topics_is_accepted(follow, source):

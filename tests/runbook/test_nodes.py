@@ -10,8 +10,8 @@ import pytest
 from quorumlog.testing import Cluster, LocalCluster
 from tests.chaos.slow.delays import Delays
 from tests.cluster.leaders import active_controller, metric
-from tests.cluster.raw import eventually
 from tests.runbook.stage import SCENARIO, commit, readiness_of, reconfigure, repeating, traffic, values_of
+from tests.support.waiting import wait_until
 
 pytestmark = SCENARIO
 
@@ -71,7 +71,7 @@ def test_a_controller_is_elected_when_the_missing_voters_run(follow):
         commit(cluster, "orders", b"without a quorum")
 
         operator.run("quorumlog cluster status", status=1, shows="no quorum")
-        eventually(lambda: readiness_of(cluster, 1)[0] == 503)
+        wait_until(lambda: readiness_of(cluster, 1)[0] == 503)
         cluster.start(2, wait=False)
         cluster.start(3)
 
@@ -118,7 +118,7 @@ def test_a_fenced_node_returns_when_the_network_is_repaired(follow, tmp_path):
         cluster.move(cluster.create_topic("orders", partitions=1), to=cut_off)
         cluster.kill(cut_off)  # a node that is cut off while it runs does not learn that it is fenced
         cluster.start(cut_off, wait=False)
-        eventually((tmp_path / "delays" / str(cluster.pid(cut_off))).exists)
+        wait_until((tmp_path / "delays" / str(cluster.pid(cut_off))).exists)
         delays.set(cluster.pid(cut_off), link_s=10)
         operator.sees("sum_over_time(quorumlog_broker_fenced[8s]) > 4")  # each start is fenced for a moment
         operator.sees_alert(unhealthy=f"node {cut_off}")

@@ -8,9 +8,9 @@ from quorumlog.testing import LocalCluster
 from tests.chaos.disks import allocate_all
 from tests.cli.conftest import run
 from tests.cluster.images import Images
-from tests.cluster.raw import eventually
 from tests.runbook.stage import SCENARIO, repeating
 from tests.streams.pipelines.workers import free_port
+from tests.support.waiting import wait_until
 
 __all__ = ["run"]  # a fixture
 
@@ -34,7 +34,7 @@ def test_the_audit_log_resumes_when_its_disk_has_room(follow, tmp_path):
 
         operator.sees_recovery()
         cluster.create_topic("later")
-        eventually(lambda: "later" in (audit_dir / "audit.log").read_text())
+        wait_until(lambda: "later" in (audit_dir / "audit.log").read_text())
 
 
 def test_logins_succeed_with_the_corrected_password(follow, run):
@@ -84,4 +84,4 @@ def test_a_renewed_certificate_is_read_without_a_restart(follow, run, tmp_path):
             renew()
 
             operator.sees_recovery()
-            eventually(lambda: served_certificate() == ssl.PEM_cert_to_DER_cert(certificate.read_text()))
+            wait_until(lambda: served_certificate() == ssl.PEM_cert_to_DER_cert(certificate.read_text()))

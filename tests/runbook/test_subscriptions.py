@@ -4,8 +4,9 @@ import pytest
 
 from quorumlog.testing import LocalCluster
 from tests.gateway.push.processes import gateway, url_of
-from tests.gateway.push.receivers import Hook, until
+from tests.gateway.push.receivers import Hook
 from tests.runbook.stage import SCENARIO, commit
+from tests.support.waiting import wait_until
 
 pytestmark = SCENARIO
 
@@ -41,7 +42,7 @@ def test_a_failing_subscription_gets_another_url(follow, cluster, tmp_path):
         operator.do("subscriptions", "alter", "billing", "--url", url_of(working))
         operator.do("subscriptions", "resume", "billing")
 
-        until(lambda: working.bodies() == ["first"])
+        wait_until(lambda: working.bodies() == ["first"])
         operator.sees_recovery()
 
 
@@ -60,7 +61,7 @@ def test_a_disabled_subscription_is_resumed(follow, cluster, tmp_path):
         hook.requests.clear()
         operator.do("subscriptions", "resume", "billing")
 
-        until(lambda: hook.bodies() == ["first"])
+        wait_until(lambda: hook.bodies() == ["first"])
         operator.sees_recovery()
 
 
@@ -76,7 +77,7 @@ def test_a_denied_subscription_runs_when_its_owner_may_read(follow, cluster, tmp
         operator.do("acls", "create", *of_owner, "--operation", "read")
 
         with gateway(cluster.bootstrap_servers, [hook], tmp_path / "gateway.log"):
-            until(lambda: hook.bodies() == ["first"])
+            wait_until(lambda: hook.bodies() == ["first"])
             operator.sees_recovery()
 
 
@@ -88,6 +89,6 @@ def test_a_started_gateway_takes_the_backlog(follow, cluster, tmp_path):
 
         operator.run("quorumlog subscriptions describe NAME", fill=BILLING, shows="no gateway")
         with gateway(cluster.bootstrap_servers, [hook], tmp_path / "gateway.log"):
-            until(lambda: hook.bodies() == ["first"])
+            wait_until(lambda: hook.bodies() == ["first"])
             operator.sees_no_alert(quiet_s=10)
             operator.sees_recovery()

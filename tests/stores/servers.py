@@ -19,7 +19,7 @@ from quorumlog.host.objects import ObjectStore
 from tests.fakes.s3 import Request, Response, serving
 from tests.host.certificates import make_authority
 from tests.support.seaweed import KEYS, TIMEOUT_S, environment, seaweed_server
-from tests.tiering.shop import until
+from tests.support.waiting import wait_until
 
 AZURE_KEY = base64.b64encode(b"key of the account").decode()
 GOOGLE_KEY = json.dumps({"private_key": "", "private_key_id": "", "client_email": "", "disable_oauth": True})
@@ -65,7 +65,7 @@ def minio(directory: Path) -> Iterator[Server]:
 
     command = f"minio server --address 127.0.0.1:{port} --certs-dir . data"
     with _running(command, directory, port, {f"MINIO_{name}": value for name, value in settings.items()}):
-        until(lambda: put("/logs", "-Hx-amz-bucket-object-lock-enabled: true"), "the bucket")
+        wait_until(lambda: put("/logs", "-Hx-amz-bucket-object-lock-enabled: true"), "the bucket", timeout_s=90)
         assert put("/logs?object-lock=", "-HContent-Type: application/xml", "--data", RETENTION)
         yield Server(f"s3://logs/{{}}?endpoint={endpoint}&region=eu-west-1&ca_file={directory}/ca.pem", KEYS, environment())
 
@@ -116,7 +116,7 @@ def _running(command: str, directory: Path, port: int, variables: Mapping[str, s
     with open(directory / "log", "wb") as log:
         process = subprocess.Popen(command.split(), stdout=log, stderr=log, cwd=directory, env=variables)
     try:
-        until(listens, "the start of the server")
+        wait_until(listens, "the start of the server", timeout_s=90)
         yield
     finally:
         process.kill()

@@ -12,7 +12,8 @@ from quorumlog.host.objects import ObjectStoreError
 from quorumlog.testing import LocalCluster
 from tests.stores.servers import SERVERS
 from tests.support.events import made_up, numbered, produce_all
-from tests.tiering.shop import TIERED, TIMEOUT_S, is_backed_up, read, until, wait_uploaded
+from tests.support.waiting import wait_until
+from tests.tiering.shop import TIERED, TIMEOUT_S, is_backed_up, read, wait_uploaded
 
 pytestmark = [pytest.mark.nightly, pytest.mark.timeout(300)]
 
@@ -40,7 +41,7 @@ def test_a_node_tiers_reads_back_and_is_restored(servers, name, monkeypatch):
         before = read(cluster, "orders")
         assert {int(one[4][:12]): one[:2] for one in before} == promises.acknowledged
         cluster.coordinator("reader")
-        until(lambda: is_backed_up(admin, bucket, "__consumer_offsets"), "the backup of the groups")
+        wait_until(lambda: is_backed_up(admin, bucket, "__consumer_offsets"), "the backup of the groups", timeout_s=TIMEOUT_S)
     with LocalCluster(1, settings={"remote_storage_url": server.url("new")}, restore_from=server.url("old")) as cluster:
         assert (len(before), read(cluster, "orders")) == (5000, before)
 

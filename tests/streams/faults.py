@@ -7,9 +7,9 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
 
 from tests.clients.peers import Peer
-from tests.clients.stage import eventually
 from tests.cluster.raw import RawConnection
 from tests.streams.engines import Instance
+from tests.support.waiting import wait_until
 
 VICTIMS = ("coordinator", "engine", "controller", "node")
 DEAD_S = (0.5, 3.0)
@@ -89,7 +89,7 @@ class Killer:
         self.peer.kill(node_id)
         time.sleep(dead_s)
         self.peer.start(node_id)
-        eventually(self._in_sync, f"everything is in sync after node {node_id} came back", IN_SYNC_TIMEOUT_S)
+        wait_until(self._in_sync, f"everything is in sync after node {node_id} came back", timeout_s=IN_SYNC_TIMEOUT_S)
 
     def _tell(self, text: str) -> None:
         self.strikes.append(text)

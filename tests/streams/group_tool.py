@@ -5,7 +5,7 @@ import subprocess
 from quorumlog.admin import Admin
 from tests.clients import cache
 from tests.clients.catalogue import JVM
-from tests.clients.stage import eventually
+from tests.support.waiting import wait_until
 
 TIMEOUT_S = 120
 
@@ -47,7 +47,9 @@ class GroupTool:
                 group = admin.groups.describe(self._group)
                 return (group.type, group.state, len(group.members)) == ("streams", state, member_count) and group
 
-            return eventually(description, f"streams group {self._group} is {state} with {member_count} members", TIMEOUT_S)
+            return wait_until(
+                description, f"streams group {self._group} is {state} with {member_count} members", timeout_s=TIMEOUT_S
+            )
 
     def _run(self, arguments: str, *expected: str) -> list[str]:
         tool = [cache.java(), *JVM, "-cp", cache.classpath(), "org.apache.kafka.tools.streams.StreamsGroupCommand"]

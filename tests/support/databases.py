@@ -7,7 +7,6 @@ import signal
 import socket
 import subprocess
 import tempfile
-import time
 from collections.abc import Iterator, Sequence
 from contextlib import closing, contextmanager, suppress
 from pathlib import Path
@@ -17,6 +16,7 @@ import pymongo
 import pymysql
 
 from tests.support.machine import POSTGRES_USER, programs_of_postgres, require
+from tests.support.waiting import wait_until
 
 TIMEOUT_S = 60.0
 Words = Sequence[str | Path]
@@ -42,10 +42,8 @@ class Server:
     def start(self) -> None:
         with open(self._directory / "log", "ab") as log:
             self._process = subprocess.Popen(self.run, stdout=log, stderr=log, user=self._user, cwd=self._directory)
-        deadline = time.monotonic() + TIMEOUT_S
-        while not self.is_ready():
-            assert self._process.poll() is None and time.monotonic() < deadline, self.log()
-            time.sleep(0.05)
+        wait_until(lambda: self.is_ready() or self._process.poll() is not None, self.log, timeout_s=TIMEOUT_S)
+        assert self._process.poll() is None, self.log()
 
     def log(self) -> str:
         return (self._directory / "log").read_text(errors="replace")

@@ -2,8 +2,8 @@
 
 from quorumlog.admin import Admin, TopicPartition
 from quorumlog.testing import Cluster, MemoryObjects
-from tests.clients.stage import eventually
 from tests.mirror.operating import TIMEOUT_S, create, producer_of, run
+from tests.support.waiting import wait_until
 from tests.tiering.shop import QUICK, is_backed_up, wait_uploaded
 
 
@@ -25,7 +25,7 @@ def transact(cluster, topic, *values, commit=True):
         producer.produce(topic, value, value, 0)
     assert producer.flush(TIMEOUT_S) == 0
     (producer.commit_transaction if commit else producer.abort_transaction)(TIMEOUT_S)
-    eventually(lambda: end_of(cluster, topic) == end, "the marker", TIMEOUT_S)
+    wait_until(lambda: end_of(cluster, topic) == end, "the marker", timeout_s=TIMEOUT_S)
 
 
 def end_of(cluster, topic):
@@ -37,8 +37,10 @@ def mirror(new, old, *topics):
     """Returns when the mirror, which has the name of the first topic, has all records."""
     create(new, topics[0], old, *(word for topic in topics for word in ("--topic", topic)))
     with Admin(new.bootstrap_servers) as admin:
-        eventually(
-            lambda: all(admin.topics.find(one) and end_of(new, one) == end_of(old, one) for one in topics), "the copy", TIMEOUT_S
+        wait_until(
+            lambda: all(admin.topics.find(one) and end_of(new, one) == end_of(old, one) for one in topics),
+            "the copy",
+            timeout_s=TIMEOUT_S,
         )
 
 
@@ -64,7 +66,7 @@ def restored(cluster, store, *topics):
             has_groups = not admin.topics.find("__consumer_offsets") or is_backed_up(admin, store, "__consumer_offsets")
             return has_groups and all(topic.encode() in metadata for topic in topics)
 
-        eventually(is_saved, "the backup", TIMEOUT_S)
+        wait_until(is_saved, "the backup", timeout_s=TIMEOUT_S)
     bucket = MemoryObjects()
     bucket.objects = dict(store.objects)
     return Cluster(1, settings=QUICK, object_store=MemoryObjects(), restore_from=bucket)
@@ -88,5 +90,9 @@ class Fragile:
         self.cluster.kill(self.leader)
         self.cluster.start(self.follower, wait=False)
         with Admin(self.cluster.bootstrap_servers, timeout_s=TIMEOUT_S, needs_quorum=False) as admin:
-            eventually(lambda: admin.topics.describe(self.name).partitions[0].leader == self.follower, "the election", TIMEOUT_S)
+            wait_until(
+                lambda: admin.topics.describe(self.name).partitions[0].leader == self.follower,
+                "the election",
+                timeout_s=TIMEOUT_S,
+            )
         self.cluster.start(self.leader)

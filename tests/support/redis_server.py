@@ -3,10 +3,11 @@
 import socket
 import subprocess
 import tempfile
-import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
+
+from tests.support.waiting import wait_until
 
 START_TIMEOUT_S = 60
 
@@ -22,11 +23,13 @@ def redis_server() -> Iterator[int]:
         command = ["redis-server", "--bind", "127.0.0.1", "--port", str(port), "--dir", directory, "--logfile", str(log)]
         with subprocess.Popen(command) as server:
             try:
-                deadline = time.monotonic() + START_TIMEOUT_S
-                while "Ready to accept connections" not in log.read_text():  # a ping could reach another owner of the port
-                    if server.poll() is not None or time.monotonic() > deadline:
+
+                def is_ready() -> bool:
+                    if server.poll() is not None:
                         raise RuntimeError(f"Redis has not started:\n{log.read_text()}")
-                    time.sleep(0.05)
+                    return "Ready to accept connections" in log.read_text()  # a ping could reach another owner of the port
+
+                wait_until(is_ready, lambda: f"Redis starts:\n{log.read_text()}", timeout_s=START_TIMEOUT_S, raises=RuntimeError)
                 yield port
             finally:
                 server.kill()

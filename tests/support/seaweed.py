@@ -6,7 +6,6 @@ import os
 import socket
 import subprocess
 import tempfile
-import time
 from collections.abc import Iterator
 from contextlib import ExitStack, closing, contextmanager
 from pathlib import Path
@@ -14,6 +13,7 @@ from pathlib import Path
 from quorumlog.host.object_stores import open_object_store
 from quorumlog.host.objects import ObjectStore, ObjectStoreError
 from tests.support.machine import require
+from tests.support.waiting import wait_until
 
 TIMEOUT_S = 120.0
 BUCKET = "logs"
@@ -56,12 +56,14 @@ class Seaweed:
         with open(self._directory / "log", "ab") as log:
             variables = {"PATH": os.environ["PATH"], "HOME": str(self._directory)}
             self._process = subprocess.Popen(self._command, stdout=log, stderr=log, cwd=self._directory, env=variables)
-        deadline = time.monotonic() + TIMEOUT_S
-        while not self._is_ready():
-            if self._process.poll() is not None or time.monotonic() > deadline:
-                self.kill()
-                raise AssertionError((self._directory / "log").read_text()[-4000:])
-            time.sleep(0.2)
+        try:
+            wait_until(
+                lambda: self._is_ready() or self._process.poll() is not None, "SeaweedFS starts", timeout_s=TIMEOUT_S, pause_s=0.2
+            )
+            assert self._process.poll() is None, "SeaweedFS has ended"
+        except AssertionError as error:
+            self.kill()
+            raise AssertionError((self._directory / "log").read_text()[-4000:]) from error
 
     def kill(self) -> None:
         self._process.kill()

@@ -52,6 +52,11 @@ def test_the_last_retried_exception_is_the_cause_of_a_timeout():
     assert raised.value.__cause__ is refused
 
 
+def test_a_timeout_can_raise_the_exception_of_a_harness():
+    with pytest.raises(OSError, match=r"^not within 0 s: the image is released$"):
+        wait_until(lambda: False, "the image is released", timeout_s=0, raises=OSError)
+
+
 def test_an_async_wait_returns_the_value_of_an_async_condition():
     async def full_hours():
         return asyncio.get_running_loop().time() // 3600

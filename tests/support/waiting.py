@@ -10,7 +10,7 @@ T = TypeVar("T")
 Description = str | Callable[[], object] | None
 
 TIMEOUT_S = 60.0
-PAUSE_S = 0.02
+PAUSE_S = 0.05
 
 
 class WaitTimeout(AssertionError):
@@ -24,11 +24,13 @@ def wait_until(
     timeout_s: float = TIMEOUT_S,
     pause_s: float = PAUSE_S,
     retry_on: type[Exception] | tuple[type[Exception], ...] = (),
+    raises: Callable[[str], Exception] = WaitTimeout,
 ) -> T:
     """Call `condition` until it returns a true value, and return that value. Raise WaitTimeout after `timeout_s`.
 
     `what` names the condition in the failure. If it is a function, it is called only then, so it can report the last state.
     Without it, the failure quotes the source of the condition. An exception ends the wait, unless `retry_on` has its type.
+    A harness that reports failures with its own exception passes that type as `raises`.
     """
     __tracebackhide__ = True
     deadline = time.monotonic() + timeout_s
@@ -40,7 +42,7 @@ def wait_until(
         except retry_on as error:
             last_error = error
         if time.monotonic() > deadline:
-            raise _timeout(condition, what, timeout_s) from last_error
+            raise raises(_timeout_message(condition, what, timeout_s)) from last_error
         time.sleep(pause_s)
 
 
@@ -62,13 +64,13 @@ async def async_wait_until(
         if value:
             return value
         if loop.time() > deadline:
-            raise _timeout(condition, what, timeout_s)
+            raise WaitTimeout(_timeout_message(condition, what, timeout_s))
         await asyncio.sleep(pause_s)
 
 
-def _timeout(condition: Callable[[], object], what: Description, timeout_s: float) -> WaitTimeout:
+def _timeout_message(condition: Callable[[], object], what: Description, timeout_s: float) -> str:
     description = what() if callable(what) else what or _source_of(condition)
-    return WaitTimeout(f"not within {timeout_s:g} s: {description}")
+    return f"not within {timeout_s:g} s: {description}"
 
 
 def _source_of(condition: Callable[[], object]) -> str:

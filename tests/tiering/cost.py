@@ -9,7 +9,8 @@ from contextlib import contextmanager
 
 from quorumlog.admin import Admin
 from quorumlog.testing import Cluster, MemoryObjects
-from tests.tiering.shop import TIERED, is_backed_up, read, until, wait_uploaded, write
+from tests.support.waiting import wait_until
+from tests.tiering.shop import TIERED, TIMEOUT_S, is_backed_up, read, wait_uploaded, write
 
 KINDS = ("put", "copy", "get", "delete", "list")
 OBJECTS, OBJECT_BYTES, RECORD_BYTES, ROUNDS = 24, 8 << 20, 1 << 16, 10
@@ -66,7 +67,7 @@ def main():
             for _ in range(ROUNDS):
                 write(cluster, "prices", [(b"key", b"value")])
                 cluster.advance(61)
-                until(lambda: is_backed_up(admin, store, "prices"), "the backup")
+                wait_until(lambda: is_backed_up(admin, store, "prices"), "the backup", timeout_s=TIMEOUT_S)
 
 
 if __name__ == "__main__":

@@ -17,6 +17,7 @@ from quorumlog.testing import LocalCluster
 from tests.clients import cache
 from tests.clients.kafka_peer import LOGGING, QUICK, QUICK_JVM, KafkaCluster
 from tests.support.events import create_topic
+from tests.support.waiting import wait_until
 
 TOPIC, PLAIN, ROUNDS, RECORDS = "tiered", 50, 12, 10
 BEGAN_MS = int(time.time() * 1000) - 600_000
@@ -54,11 +55,19 @@ def fill(servers: str) -> None:
             producer.produce(TOPIC, b"value %d" % index, b"key %d" % index, timestamp=BEGAN_MS + index)
         producer.flush(TIMEOUT_S)
         (producer.abort_transaction if number % 3 == 1 else producer.commit_transaction)(TIMEOUT_S)
-    place, deadline = TopicPartition(TOPIC, 0), time.monotonic() + TIMEOUT_S
+    place = TopicPartition(TOPIC, 0)
     with Admin(servers, timeout_s=60) as admin:
-        while (local := admin.topics.offsets([place], EARLIEST_LOCAL)[place]) != PLAIN + ROUNDS * (RECORDS + 1):
-            assert time.monotonic() < deadline, f"the local log still begins at {local}"
-            time.sleep(0.5)
+
+        def local_start() -> int:
+            return admin.topics.offsets([place], EARLIEST_LOCAL)[place]
+
+        end = PLAIN + ROUNDS * (RECORDS + 1)
+        wait_until(
+            lambda: local_start() == end,
+            lambda: f"the local log begins at {end}, not at {local_start()}",
+            timeout_s=TIMEOUT_S,
+            pause_s=0.5,
+        )
 
 
 def observe(servers: str) -> dict[str, list[str]]:

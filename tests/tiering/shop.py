@@ -10,18 +10,11 @@ from quorumlog.admin.tiers import read_tiers
 from quorumlog.host.objects import NoSuchObject
 from quorumlog.partitions.remote.backup import decode_backup
 from quorumlog.testing import MemoryObjects
+from tests.support.waiting import wait_until
 
 TIMEOUT_S = 90
 QUICK = {"remote_upload_interval_ms": 100, "remote_check_interval_ms": 50, "retention_check_interval_ms": 100}
 TIERED = {"remote.storage.enable": "true", "retention.ms": "-1", "local.retention.ms": "1"}
-
-
-def until(condition, what, timeout_s=TIMEOUT_S):
-    deadline = time.monotonic() + timeout_s
-    while not (found := condition()):
-        assert time.monotonic() < deadline, f"not within {timeout_s} s: {what}"
-        time.sleep(0.05)
-    return found
 
 
 def write(cluster, topic, pairs, **options):
@@ -62,7 +55,7 @@ def wait_uploaded(admin: Admin, topic, *, is_deleted_locally=False):
         reached = {n: one.local_start_offset if is_deleted_locally else one.remote_end_offset for n, one in tiers.items()}
         return all(start == end or reached.get(place.partition, -1) >= end for place, (start, end) in ends.items())
 
-    until(is_done, f"the upload of {topic}")
+    wait_until(is_done, f"the upload of {topic}", timeout_s=TIMEOUT_S)
 
 
 def is_backed_up(admin: Admin, store, topic):

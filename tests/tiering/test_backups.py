@@ -13,7 +13,8 @@ from quorumlog.partitions.replication.replica import ReplicaCore
 from quorumlog.testing import Cluster, MemoryObjects, ObjectFaults
 from quorumlog.web.console import Console, ConsoleSettings
 from tests.cli.conftest import run
-from tests.tiering.shop import QUICK, TIERED, is_backed_up, read, until, wait_uploaded, write
+from tests.support.waiting import wait_until
+from tests.tiering.shop import QUICK, TIERED, TIMEOUT_S, is_backed_up, read, wait_uploaded, write
 from tests.web.conftest import Api
 
 __all__ = ["run"]
@@ -44,8 +45,12 @@ def compact(admin):
 
 def copy_of(admin, store):
     if admin.topics.find("__consumer_offsets"):  # a consumer creates it, and a restore needs its first backup
-        until(lambda: is_backed_up(admin, store, "__consumer_offsets"), "the backup of the groups")
-    until(lambda: any(b"prices" in store.objects.get(key, b"") for key in keys_in(store, "metadata/")), "the metadata")
+        wait_until(lambda: is_backed_up(admin, store, "__consumer_offsets"), "the backup of the groups", timeout_s=TIMEOUT_S)
+    wait_until(
+        lambda: any(b"prices" in store.objects.get(key, b"") for key in keys_in(store, "metadata/")),
+        "the metadata",
+        timeout_s=TIMEOUT_S,
+    )
     old = MemoryObjects()
     old.objects = dict(store.objects)
     return old
@@ -63,7 +68,7 @@ def keys_in(store, folder):
 def test_a_deleted_key_stays_deleted_if_its_tombstone_was_never_saved(cluster, admin, store):
     cluster.create_topic("prices", configs=COMPACTED)
     write(cluster, "prices", [(b"gone", b"1"), (b"kept", b"2")])
-    until(lambda: is_backed_up(admin, store, "prices"), "the first backup")
+    wait_until(lambda: is_backed_up(admin, store, "prices"), "the first backup", timeout_s=TIMEOUT_S)
     cluster.fail_store()
     write(cluster, "prices", [(b"gone", None)])
     for _ in range(3):
@@ -71,7 +76,7 @@ def test_a_deleted_key_stays_deleted_if_its_tombstone_was_never_saved(cluster, a
         compact(admin)
     assert b"gone" not in [one[3] for one in read(cluster, "prices")]
     cluster.heal()
-    until(lambda: is_backed_up(admin, store, "prices"), "the second backup")
+    wait_until(lambda: is_backed_up(admin, store, "prices"), "the second backup", timeout_s=TIMEOUT_S)
     assert restored_prices(admin, store) == {b"kept": b"2", b"other": b"3"}
 
 
@@ -81,7 +86,7 @@ def test_back_ups_survive_lost_and_late_requests_and_new_leaders(cluster, admin,
     store.faults = ObjectFaults(failing=0.1, lost_responses=0.2, late_writes=0.2, late_s=0.3, stale_listings_s=0.2)
     for number in range(6):
         write(cluster, "prices", [(b"%d" % key, b"%d" % number) for key in range(number, 9)])
-        until(lambda: is_backed_up(admin, store, "prices"), "a backup")
+        wait_until(lambda: is_backed_up(admin, store, "prices"), "a backup", timeout_s=TIMEOUT_S)
         if number % 2:
             cluster.move("prices", to=cluster.leader("prices") % 3 + 1)
     assert restored_prices(admin, store) == {b"%d" % key: b"%d" % min(key, 5) for key in range(9)}
@@ -91,12 +96,16 @@ def test_replaced_objects_and_deleted_topics_leave_the_bucket(cluster, admin, st
     cluster.create_topic("prices", configs=COMPACTED)
     for _ in range(3):
         write(cluster, "prices", [(b"key", bytes(100_000))] * 2)
-        until(lambda: is_backed_up(admin, store, "prices"), "a backup")
+        wait_until(lambda: is_backed_up(admin, store, "prices"), "a backup", timeout_s=TIMEOUT_S)
     compact(admin)
     folder = f"backups/{admin.topics.describe('prices').id.hex}"
-    until(lambda: sum(len(store.objects.get(key, b"")) for key in keys_in(store, folder)) < 101_000, "a smaller backup")
+    wait_until(
+        lambda: sum(len(store.objects.get(key, b"")) for key in keys_in(store, folder)) < 101_000,
+        "a smaller backup",
+        timeout_s=TIMEOUT_S,
+    )
     cluster.delete_topic("prices")
-    until(lambda: not keys_in(store, folder) and len(keys_in(store, "metadata/")) == 1, "the deletion")
+    wait_until(lambda: not keys_in(store, folder) and len(keys_in(store, "metadata/")) == 1, "the deletion", timeout_s=TIMEOUT_S)
     puts = store.requests["put"]
     cluster.advance(3600)
     assert store.requests["put"] <= puts + 3, "an idle cluster writes only its metadata, after the elections of the jump"
@@ -106,7 +115,7 @@ def test_replaced_objects_and_deleted_topics_leave_the_bucket(cluster, admin, st
 def test_a_new_leader_keeps_the_old_back_up_until_it_knows_what_is_committed(cluster, admin, store):
     cluster.create_topic("prices", configs=COMPACTED)
     write(cluster, "prices", [(b"key", b"1")])
-    until(lambda: is_backed_up(admin, store, "prices"), "the backup")
+    wait_until(lambda: is_backed_up(admin, store, "prices"), "the backup", timeout_s=TIMEOUT_S)
     old, new, ends = copy_of(admin, store), MemoryObjects(), []
     put = new.put
 
@@ -122,40 +131,42 @@ def test_a_new_leader_keeps_the_old_back_up_until_it_knows_what_is_committed(clu
             restored.advance(5)
             assert ends == []
             patch.undo()
-            until(lambda: ends, "the first backup")
+            wait_until(lambda: ends, "the first backup", timeout_s=TIMEOUT_S)
     assert set(ends) == {1}
 
 
 def test_a_piece_that_was_lost_is_written_again(cluster, admin, store):
     cluster.create_topic("prices", configs=COMPACTED)
     write(cluster, "prices", [(b"large", bytes(300_000))])
-    until(lambda: is_backed_up(admin, store, "prices"), "the backup")
+    wait_until(lambda: is_backed_up(admin, store, "prices"), "the backup", timeout_s=TIMEOUT_S)
     (piece,) = [key for key in keys_in(store, "backups/") if key.endswith(".piece")]
     del store.objects[piece]
     write(cluster, "prices", [(b"small", b"1")])
-    until(lambda: any(len(data) > 300_000 for data in dict(store.objects).values()), "a new piece")
-    until(lambda: is_backed_up(admin, store, "prices") and len(keys_in(store, "backups/")) == 2, "its list")
+    wait_until(lambda: any(len(data) > 300_000 for data in dict(store.objects).values()), "a new piece", timeout_s=TIMEOUT_S)
+    wait_until(
+        lambda: is_backed_up(admin, store, "prices") and len(keys_in(store, "backups/")) == 2, "its list", timeout_s=TIMEOUT_S
+    )
     assert restored_prices(admin, store) == {b"large": bytes(300_000), b"small": b"1"}
 
 
 def test_a_topic_that_is_no_longer_compacted_has_no_back_up(cluster, admin, store):
     cluster.create_topic("prices", configs=COMPACTED)
     write(cluster, "prices", [(b"key", b"1")])
-    until(lambda: is_backed_up(admin, store, "prices"), "the backup")
+    wait_until(lambda: is_backed_up(admin, store, "prices"), "the backup", timeout_s=TIMEOUT_S)
     admin.configs.alter(Resource.topic("prices"), {"cleanup.policy": "delete"})
-    until(lambda: not keys_in(store, "backups/"), "its deletion")
+    wait_until(lambda: not keys_in(store, "backups/"), "its deletion", timeout_s=TIMEOUT_S)
     admin.configs.alter(Resource.topic("prices"), {"cleanup.policy": "compact"})
-    until(lambda: is_backed_up(admin, store, "prices"), "a new backup")
+    wait_until(lambda: is_backed_up(admin, store, "prices"), "a new backup", timeout_s=TIMEOUT_S)
 
 
 def test_a_delayed_record_of_a_compacted_topic_is_delivered_after_a_restore(cluster, admin, store):
     cluster.create_topic("prices", configs={**COMPACTED, "quorumlog.delay.enable": "true"})
     write(cluster, "prices", [(b"key", b"later")], headers={"deliver-after-ms": "3600000"})
-    until(lambda: is_backed_up(admin, store, "prices"), "the backup")
+    wait_until(lambda: is_backed_up(admin, store, "prices"), "the backup", timeout_s=TIMEOUT_S)
     with Cluster(1, object_store=MemoryObjects(), restore_from=copy_of(admin, store)) as restored:
         assert read(restored, "prices") == []
         restored.advance(3601)
-        assert [one[4] for one in until(lambda: read(restored, "prices"), "the delivery")] == [b"later"]
+        assert [one[4] for one in wait_until(lambda: read(restored, "prices"), "the delivery", timeout_s=TIMEOUT_S)] == [b"later"]
 
 
 def test_the_commands_and_the_console_show_sizes_the_lag_and_a_failing_store(cluster, admin, store, run):
@@ -163,10 +174,10 @@ def test_the_commands_and_the_console_show_sizes_the_lag_and_a_failing_store(clu
     cluster.create_topic("orders", configs=TIERED)
     write(cluster, "orders", [(None, bytes(1000))] * 10)
     wait_uploaded(admin, "orders", is_deleted_locally=True)
-    until(lambda: check_health(admin).healthy, "health")
+    wait_until(lambda: check_health(admin).healthy, "health", timeout_s=TIMEOUT_S)
     cluster.fail_store()
     write(cluster, "orders", [(None, bytes(1000))] * 5)
-    until(lambda: "the upload fails" in run("topics", "describe", "orders", *at).stderr, "the failure")
+    wait_until(lambda: "the upload fails" in run("topics", "describe", "orders", *at).stderr, "the failure", timeout_s=TIMEOUT_S)
     health = run("cluster", "health", *at)
     assert (health.exit_code, "cannot use the object store" in health.stdout) == (1, True)
 
@@ -181,7 +192,7 @@ def test_the_commands_and_the_console_show_sizes_the_lag_and_a_failing_store(clu
         shown = api.get("topic/tiers", name="orders")
     assert (shown["remote_bytes"], shown["lag_bytes"]) == (tier["remote_bytes"], tier["lag_bytes"])
     cluster.heal()
-    until(lambda: check_health(admin).healthy, "health")
+    wait_until(lambda: check_health(admin).healthy, "health", timeout_s=TIMEOUT_S)
 
 
 def test_capacity_counts_the_local_retention_for_disks(run):

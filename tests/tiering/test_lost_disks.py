@@ -13,7 +13,8 @@ from quorumlog.host.object_stores import open_object_store
 from quorumlog.testing import LocalCluster, LocalClusterError
 from tests.support.events import made_up, numbered, order_lines, produce_all
 from tests.support.seaweed import environment, seaweed_server
-from tests.tiering.shop import TIERED, TIMEOUT_S, is_backed_up, read, until, wait_uploaded
+from tests.support.waiting import wait_until
+from tests.tiering.shop import TIERED, TIMEOUT_S, is_backed_up, read, wait_uploaded
 
 pytestmark = [pytest.mark.slow, pytest.mark.process, pytest.mark.timeout(600)]
 
@@ -40,7 +41,7 @@ def consume(cluster, count):
             found.extend((one.partition(), one.offset()) for one in consumer.consume(min(50_000, count - len(found)), 0.5))
             return len(found) == count
 
-        until(is_complete, f"{count} records for the group")
+        wait_until(is_complete, f"{count} records for the group", timeout_s=TIMEOUT_S)
         consumer.commit(asynchronous=False)
         return found
     finally:
@@ -59,10 +60,18 @@ def test_all_disks_are_lost(tmp_path, monkeypatch, real_events):
             cluster.create_topic("orders", partitions=3, configs=TIERED)
             promises = produce_all(cluster.bootstrap_servers, "orders", numbered(order_lines(real_events, LINES)))
             wait_uploaded(admin, "orders", is_deleted_locally=True)
-            until(lambda: not any(one.stat().st_size for one in tmp_path.glob("old/*/logs/orders-*/*.log")), "empty disks")
+            wait_until(
+                lambda: not any(one.stat().st_size for one in tmp_path.glob("old/*/logs/orders-*/*.log")),
+                "empty disks",
+                timeout_s=TIMEOUT_S,
+            )
             before, handled = read(cluster, "orders"), consume(cluster, len(promises.acknowledged) // 3)
             assert {int(one[4][:12]): one[:2] for one in before} == promises.acknowledged
-            until(lambda: is_backed_up(admin, server.open("old"), "__consumer_offsets"), "the backup of the groups")
+            wait_until(
+                lambda: is_backed_up(admin, server.open("old"), "__consumer_offsets"),
+                "the backup of the groups",
+                timeout_s=TIMEOUT_S,
+            )
             for node in cluster.nodes:
                 cluster.kill(node.node_id)
         shutil.rmtree(tmp_path / "old")
@@ -83,7 +92,7 @@ def test_a_user_logs_in_after_a_restore_that_was_killed(tmp_path):
         before = read(cluster, "orders")
         cluster.coordinator("reader")  # the consumer has created the topic of the groups, and a restore needs its first backup
         with closing(open_object_store(str(tmp_path / "bucket"))) as bucket:
-            until(lambda: is_backed_up(admin, bucket, "__consumer_offsets"), "the backup of the groups")
+            wait_until(lambda: is_backed_up(admin, bucket, "__consumer_offsets"), "the backup of the groups", timeout_s=TIMEOUT_S)
     killer = tmp_path / "killer.py"
     killer.write_text(KILLER)
     listeners = {"kafka_protocols": "PLAINTEXT:SASL_PLAINTEXT", "super_users": "User:ann"}

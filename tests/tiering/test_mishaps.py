@@ -21,14 +21,19 @@ from quorumlog.node.recovery.restoration import BucketRestore, RestoreOptions
 from quorumlog.partitions.remote.backup import METADATA_MAGIC
 from quorumlog.partitions.remote.sealed import verify_and_strip_seal
 from quorumlog.testing import Cluster, MemoryObjects
-from tests.tiering.shop import QUICK, TIERED, TIMEOUT_S, is_backed_up, read, until, wait_uploaded, write
+from tests.support.waiting import wait_until
+from tests.tiering.shop import QUICK, TIERED, TIMEOUT_S, is_backed_up, read, wait_uploaded, write
 
 JOBS = TopicPartition("jobs", 0)
 
 
 def copy_of(store, marker):
     """When the metadata has this text."""
-    until(lambda: any(marker in data for key, data in dict(store.objects).items() if "metadata/" in key), "the metadata")
+    wait_until(
+        lambda: any(marker in data for key, data in dict(store.objects).items() if "metadata/" in key),
+        "the metadata",
+        timeout_s=TIMEOUT_S,
+    )
     old = MemoryObjects()
     old.objects = dict(store.objects)
     return old
@@ -49,10 +54,12 @@ def test_health_names_a_node_without_the_store(monkeypatch):
     monkeypatch.setattr(machine, "Node", without_store)
     with Cluster(4, settings=QUICK, object_store=MemoryObjects()) as cluster, Admin(cluster.bootstrap_servers) as admin:
         warnings = ["node 4 saves nothing to the object store: it has no remote_storage_url"]
-        until(lambda: (found := check_health(admin)).healthy and found.warnings == warnings, "the warning")
+        wait_until(
+            lambda: (found := check_health(admin)).healthy and found.warnings == warnings, "the warning", timeout_s=TIMEOUT_S
+        )
         cluster.create_topic("orders", configs=TIERED)
         reason = "node 4 cannot use the object store: it has no remote_storage_url"
-        until(lambda: any(one.startswith(reason) for one in check_health(admin).reasons), "the reason")
+        wait_until(lambda: any(one.startswith(reason) for one in check_health(admin).reasons), "the reason", timeout_s=TIMEOUT_S)
 
 
 def test_a_back_up_that_does_not_end_delays_neither_groups_nor_schemas():
@@ -67,11 +74,15 @@ def test_a_back_up_that_does_not_end_delays_neither_groups_nor_schemas():
     with Cluster(1, settings=QUICK, object_store=store) as cluster, Admin(cluster.bootstrap_servers) as admin:
         cluster.create_topic("jobs", configs={"cleanup.policy": "compact"})
         write(cluster, "jobs", [(b"key", bytes(300_000))])
-        until(lambda: admin.configs.state(Resource.broker(1), STORE, node=1)["lag_ms"] > 300, "the age of the backup")
+        wait_until(
+            lambda: admin.configs.state(Resource.broker(1), STORE, node=1)["lag_ms"] > 300,
+            "the age of the backup",
+            timeout_s=TIMEOUT_S,
+        )
         register(cluster, "int")
         admin.groups.commit("billing", {JOBS: 1})
         for topic in ("_schemas", "__consumer_offsets"):
-            until(lambda topic=topic: is_backed_up(admin, store, topic), topic)
+            wait_until(lambda topic=topic: is_backed_up(admin, store, topic), topic, timeout_s=TIMEOUT_S)
         assert not is_backed_up(admin, store, "jobs")
 
 
@@ -82,7 +93,7 @@ def test_schemas_are_saved_without_waiting_for_the_interval():
     with Cluster(1, settings=settings, object_store=store) as cluster, Admin(cluster.bootstrap_servers) as admin:
         for name in ("int", "long"):
             register(cluster, name)
-            assert until(lambda: is_backed_up(admin, store, "_schemas"), name)
+            assert wait_until(lambda: is_backed_up(admin, store, "_schemas"), name, timeout_s=TIMEOUT_S)
 
 
 def test_the_metadata_is_not_written_again_because_deletes_are_denied():
@@ -98,12 +109,16 @@ def test_the_metadata_is_not_written_again_because_deletes_are_denied():
         store.delete = deny
         cluster.create_topic("orders")
         copy_of(store, b"orders")
-        until(lambda: len(denied) > 3, "some attempts")
+        wait_until(lambda: len(denied) > 3, "some attempts", timeout_s=TIMEOUT_S)
         puts, attempts = store.requests["put"], len(denied)
-        until(lambda: len(denied) > attempts + 3, "more attempts")
+        wait_until(lambda: len(denied) > attempts + 3, "more attempts", timeout_s=TIMEOUT_S)
         assert (store.requests["put"], check_health(admin).healthy) == (puts, False)
         store.delete = delete
-        until(lambda: check_health(admin).healthy and sum("metadata/" in key for key in dict(store.objects)) == 1, "the deletion")
+        wait_until(
+            lambda: check_health(admin).healthy and sum("metadata/" in key for key in dict(store.objects)) == 1,
+            "the deletion",
+            timeout_s=TIMEOUT_S,
+        )
 
 
 def test_a_topic_whose_uploads_were_stopped_is_named_as_not_restored():
@@ -147,15 +162,15 @@ def test_a_share_group_reads_tiered_records_and_continues_after_a_restore():
         write(cluster, "jobs", [(None, b"0"), (None, b"bad 1"), (None, b"2")])
         wait_uploaded(admin, "jobs", is_deleted_locally=True)
         assert work(cluster, 3) == [b"0", b"bad 1", b"2"]
-        until(lambda: admin.shares.starts(["workers"])["workers"][JOBS].offset == 3, "the letter")
+        wait_until(lambda: admin.shares.starts(["workers"])["workers"][JOBS].offset == 3, "the letter", timeout_s=TIMEOUT_S)
         write(cluster, "jobs", [(None, b"bad 3"), (None, b"4")])
         for topic in ("jobs", "dlq.jobs"):
             wait_uploaded(admin, topic)
-        until(lambda: is_backed_up(admin, store, "__consumer_offsets"), "the group")
+        wait_until(lambda: is_backed_up(admin, store, "__consumer_offsets"), "the group", timeout_s=TIMEOUT_S)
         old = copy_of(store, b"workers")
     with Cluster(3, settings=QUICK, object_store=MemoryObjects(), restore_from=old) as cluster:
         assert work(cluster, 2) == [b"bad 3", b"4"]
-        until(lambda: len(read(cluster, "dlq.jobs")) > 1, "the second letter")
+        wait_until(lambda: len(read(cluster, "dlq.jobs")) > 1, "the second letter", timeout_s=TIMEOUT_S)
         assert [one[4] for one in read(cluster, "dlq.jobs")] == [b"bad 1", b"bad 3"]
 
 
@@ -171,4 +186,4 @@ def test_the_metadata_is_saved_at_once_after_the_first_upload_of_a_partition():
         cluster.create_topic("orders", configs=TIERED)
         copy_of(store, b"orders")
         write(cluster, "orders", [(None, bytes(2000))])
-        assert len(until(saved_remotes, "the metadata")) == 1
+        assert len(wait_until(saved_remotes, "the metadata", timeout_s=TIMEOUT_S)) == 1

@@ -29,7 +29,8 @@ from quorumlog.testing import Cluster, LocalClusterError, MemoryObjects, ObjectF
 from quorumlog.wire.acls import Operation, PatternType, Permission, ResourceType
 from tests.fakes.s3 import FakeS3, serving
 from tests.sorting import slow_except
-from tests.tiering.shop import QUICK, TIERED, TIMEOUT_S, is_backed_up, read, until, wait_uploaded, write
+from tests.support.waiting import wait_until
+from tests.tiering.shop import QUICK, TIERED, TIMEOUT_S, is_backed_up, read, wait_uploaded, write
 
 SETTINGS = {**QUICK, "remote_object_bytes": 1000, "authorization": "none"}
 RULE = Acl(ResourceType.TOPIC, PatternType.LITERAL, "orders", "User:ann", "*", Operation.READ, Permission.ALLOW)
@@ -111,8 +112,12 @@ def lost():
         for topic in ("orders", "aged", "grown"):
             wait_uploaded(admin, topic)
         for topic in ("prices", "_schemas", "__consumer_offsets"):
-            until(lambda topic=topic: is_backed_up(admin, store, topic), topic)
-        until(lambda: any(b"77777" in data for key, data in dict(store.objects).items() if "metadata" in key), "metadata")
+            wait_until(lambda topic=topic: is_backed_up(admin, store, topic), topic, timeout_s=TIMEOUT_S)
+        wait_until(
+            lambda: any(b"77777" in data for key, data in dict(store.objects).items() if "metadata" in key),
+            "metadata",
+            timeout_s=TIMEOUT_S,
+        )
         found.objects = dict(store.objects)
         found.ids = {name: topic.id.hex for name, topic in admin.topics.all().items()}
         second.abort_transaction(TIMEOUT_S)
@@ -159,7 +164,7 @@ def test_a_restored_cluster_can_lose_a_node_and_be_restored_again(lost):
         write(cluster, "orders", [(b"key 1", b"later")])
         wait_uploaded(admin, "orders")
         for topic in ("prices", "_schemas", "__consumer_offsets"):
-            until(lambda topic=topic: is_backed_up(admin, second, topic), topic)
+            wait_until(lambda topic=topic: is_backed_up(admin, second, topic), topic, timeout_s=TIMEOUT_S)
         expected, objects = read(cluster, "orders"), dict(second.objects)
     assert not [key for key in objects if key.startswith("restore/pieces/")]
     with Cluster(settings=SETTINGS, object_store=MemoryObjects(), restore_from=lost.bucket(objects)) as cluster:
@@ -184,9 +189,13 @@ def test_lost_replicas_are_named_until_they_return_or_are_given_up(lost):
     ):
         assert [admin.topics.describe(topic).replication_factor for topic in ("orders", "prices")] == [3, 1]
         admin.configs.alter(Resource.topic("prices"), {"quorumlog.original.replicas": "2"})
-        until(lambda: any("restore: prices (it had 2)." in one for one in check_health(admin).warnings), "the warning")
+        wait_until(
+            lambda: any("restore: prices (it had 2)." in one for one in check_health(admin).warnings),
+            "the warning",
+            timeout_s=TIMEOUT_S,
+        )
         cluster.move("prices", to=[1, 2])
-        until(lambda: not check_health(admin).warnings, "its end")
+        wait_until(lambda: not check_health(admin).warnings, "its end", timeout_s=TIMEOUT_S)
 
 
 def test_a_cluster_in_memory_is_not_restored_from_an_empty_store():
@@ -394,8 +403,14 @@ def test_a_manifest_with_pages_is_restored_twice(lost, monkeypatch):
             assert read(cluster, "orders") == lost.records["orders"]
             with Admin(cluster.bootstrap_servers, timeout_s=60) as admin:
                 for topic in ("prices", "_schemas", "__consumer_offsets"):
-                    until(lambda topic=topic, bucket=bucket, admin=admin: is_backed_up(admin, bucket, topic), topic)
-            until(lambda bucket=bucket: any("metadata/" in key for key in dict(bucket.objects)), "the metadata")
+                    wait_until(
+                        lambda topic=topic, bucket=bucket, admin=admin: is_backed_up(admin, bucket, topic),
+                        topic,
+                        timeout_s=TIMEOUT_S,
+                    )
+            wait_until(
+                lambda bucket=bucket: any("metadata/" in key for key in dict(bucket.objects)), "the metadata", timeout_s=TIMEOUT_S
+            )
         assert any("/pages/" in key for key in bucket.objects)
 
 

@@ -11,7 +11,8 @@ from quorumlog.admin.node_states import node_states
 from quorumlog.admin.tiers import STORE, read_tiers
 from quorumlog.cli.main import quorumlog
 from quorumlog.testing import Cluster, MemoryObjects
-from tests.tiering.shop import until, write
+from tests.support.waiting import wait_until
+from tests.tiering.shop import TIMEOUT_S, write
 
 SETTINGS = {"remote_check_interval_ms": 20, "retention_check_interval_ms": 100}
 TIERED = {"remote.storage.enable": "true"}
@@ -57,13 +58,13 @@ def test_a_damaged_object_is_repaired(cluster, admin, bucket, topic: str, config
 def test_a_loss_is_named_until_its_topic_is_deleted(cluster, admin, bucket) -> None:
     cluster.create_topic("old", partitions=1, configs=TIERED | {"local.retention.ms": "1"})
     garble_a_record(cluster, admin, bucket, "old")
-    until(lambda: read_tiers(admin, "old")[0].local_start_offset == 1, "local retention")
+    wait_until(lambda: read_tiers(admin, "old")[0].local_start_offset == 1, "local retention", timeout_s=TIMEOUT_S)
     assert verify(cluster, "old") == (1, "records are lost")
     (reason,) = check_health(admin).reasons
     assert reason.startswith(f"retained records are missing in the bucket: {bucket.url}/topics/")
     assert reason.endswith("old-0 lacks the offsets 0 to 0")
     cluster.delete_topic("old")
-    until(lambda: check_health(admin).healthy, "health")
+    wait_until(lambda: check_health(admin).healthy, "health", timeout_s=TIMEOUT_S)
 
 
 def test_the_lag_counts_compacted_topics(cluster, admin) -> None:
@@ -73,6 +74,6 @@ def test_the_lag_counts_compacted_topics(cluster, admin) -> None:
     cluster.create_topic("stock", partitions=1, configs={"cleanup.policy": "compact"})
     admin.logs.flush()
     write(cluster, "stock", [(b"apples", b"7")])
-    until(lambda: all(lag()), "a lag")
+    wait_until(lambda: all(lag()), "a lag", timeout_s=TIMEOUT_S)
     admin.logs.flush()
-    until(lambda: not any(lag()), "no lag")
+    wait_until(lambda: not any(lag()), "no lag", timeout_s=TIMEOUT_S)

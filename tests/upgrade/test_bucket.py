@@ -9,7 +9,8 @@ import pytest
 from quorumlog.admin import Admin
 from quorumlog.testing import LocalCluster
 from tests.support.events import made_up, numbered, produce_all
-from tests.tiering.shop import QUICK, TIERED, TIMEOUT_S, read, until, wait_uploaded
+from tests.support.waiting import wait_until
+from tests.tiering.shop import QUICK, TIERED, TIMEOUT_S, read, wait_uploaded
 
 from .released import RELEASES, WORKING_TREE, Program, install
 
@@ -41,7 +42,7 @@ def test_an_old_bucket_with_pages_is_restored_and_merged(tmp_path: Path) -> None
         produce_all(old.bootstrap_servers, "orders", numbered(made_up(COUNT, size=300)), batch_num_messages=1)
         wait_uploaded(admin, "orders", is_deleted_locally=True)
         records = read(old, "orders")
-        until(lambda: list(bucket.glob("backups/*/0/*.list")), "the backup of the groups")
+        wait_until(lambda: list(bucket.glob("backups/*/0/*.list")), "the backup of the groups", timeout_s=TIMEOUT_S)
     assert (len(records), objects(bucket, "segments"), objects(bucket, "pages")) == (COUNT, COUNT, 1)
 
     settings |= {"remote_object_bytes": 1 << 20}
@@ -58,7 +59,7 @@ def test_an_old_bucket_with_pages_is_restored_and_merged(tmp_path: Path) -> None
     assert "was begun by an earlier version" in restore(WORKING_TREE, bucket, begun).stderr
 
     with LocalCluster(1, tmp_path / "old", settings=settings) as upgraded:
-        until(lambda: objects(bucket, "segments") < 70, "the merges")
+        wait_until(lambda: objects(bucket, "segments") < 70, "the merges", timeout_s=TIMEOUT_S)
         assert read(upgraded, "orders") == records
 
 

@@ -7,8 +7,8 @@ import pytest
 from quorumlog.admin import Admin
 from quorumlog.admin.mirrors.status import resource_of
 from quorumlog.testing import Cluster, LocalCluster
-from tests.clients.stage import eventually
 from tests.mirror.operating import TIMEOUT_S, run, wait_for, write
+from tests.support.waiting import wait_until
 
 from .released import RELEASES, install
 
@@ -29,7 +29,9 @@ def test_an_old_mirror_continues_and_pins_its_source(tmp_path: Path) -> None:
             write(source, "orders", "b")
             wait_for(upgraded, "copy", high_watermark=2)
             run(upgraded, "features", "upgrade", "--yes")
-            eventually(lambda: admin.configs.describe(resource_of("copy"))["source.identity"].value, "the pin", TIMEOUT_S)
+            wait_until(
+                lambda: admin.configs.describe(resource_of("copy"))["source.identity"].value, "the pin", timeout_s=TIMEOUT_S
+            )
             write(source, "orders", "c")
             wait_for(upgraded, "copy", high_watermark=3)
             run(upgraded, "features", "downgrade", 4, "--yes")

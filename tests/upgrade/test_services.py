@@ -10,8 +10,8 @@ from quorumlog.admin import Admin, TopicPartition
 from quorumlog.admin.mirrors.status import resource_of, status_of
 from quorumlog.testing import LocalCluster
 from tests.clients.jobs.test_celery import worker
-from tests.clients.stage import eventually
 from tests.mirror.operating import TIMEOUT_S, run, values, write
+from tests.support.waiting import wait_until
 
 from .released import RELEASES, install
 
@@ -72,13 +72,13 @@ def test_a_standby_continues_and_takes_over(release, tmp_path: Path) -> None:
         with LocalCluster(1, directory, node_command=released.node_command) as old, Admin(old.bootstrap_servers) as admin:
             source = ("--source", primary.bootstrap_servers, "--sync-interval", 0.1)
             released.run("mirror", "standby", "shop", *source, "--bootstrap-server", old.bootstrap_servers)
-            eventually(lambda: status_of(admin, "shop").can_take_over, "the standby", TIMEOUT_S)
+            wait_until(lambda: status_of(admin, "shop").can_take_over, "the standby", timeout_s=TIMEOUT_S)
         write(primary, "orders", "b")
         with LocalCluster(1, directory) as upgraded, Admin(upgraded.bootstrap_servers) as admin:
             assert admin.configs.describe(resource_of("shop"))["standby"].value == "true"
             run(upgraded, "features", "upgrade", "--yes")
-            eventually(lambda: len(values(upgraded, "orders")) == 2, "the second record", TIMEOUT_S)
-            eventually(lambda: status_of(admin, "shop").can_take_over, "the upgraded standby", TIMEOUT_S)
+            wait_until(lambda: len(values(upgraded, "orders")) == 2, "the second record", timeout_s=TIMEOUT_S)
+            wait_until(lambda: status_of(admin, "shop").can_take_over, "the upgraded standby", timeout_s=TIMEOUT_S)
             run(upgraded, "mirror", "promote", "shop")
             assert write(upgraded, "orders", "c") == []
             assert [value for _, value in values(upgraded, "orders")] == ["a", "b", "c"]
@@ -97,5 +97,5 @@ def test_the_tasks_in_a_queue_of_celery_run(release, tmp_path: Path) -> None:
         url = f"quorumlog://{upgraded.bootstrap_servers}"
         with Celery(broker=url, set_as_current=False) as app, worker(url, tmp_path, "threads"):
             app.send_task("note", ["new"])
-            eventually(lambda: len(notes.read_text().split()) >= 3, "the tasks", TIMEOUT_S)
+            wait_until(lambda: len(notes.read_text().split()) >= 3, "the tasks", timeout_s=TIMEOUT_S)
     assert sorted(notes.read_text().split()) == ["delayed", "new", "waiting"]

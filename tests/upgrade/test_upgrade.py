@@ -22,6 +22,7 @@ from quorumlog.local.controls import TEST_SETTINGS
 from quorumlog.local.layout import ReservedPorts
 from tests.cluster.leaders import wait_in_sync
 from tests.support.events import EventProducer, create_topic, judge, made_up, numbered, read_all
+from tests.support.waiting import wait_until
 
 from .released import RELEASES, Program
 
@@ -78,12 +79,13 @@ class Cluster:
 
 def features(bootstrap: str, *words: str) -> None:
     """`quorumlog features`, which a busy controller may refuse at first."""
-    for _ in range(PATIENCE_S):
+
+    def succeeds() -> bool:
         result = CliRunner().invoke(quorumlog, ["features", *words, "--yes", "--bootstrap-server", bootstrap])
-        if result.exit_code == 0:
-            return
-        time.sleep(1)
-    raise AssertionError(f"features {words}: {result.output}")
+        assert result.exit_code == 0, result.output
+        return True
+
+    wait_until(succeeds, f"features {words}", timeout_s=PATIENCE_S, pause_s=1, retry_on=AssertionError)
 
 
 def controller_of(bootstrap: str) -> int:

@@ -1,14 +1,15 @@
 """The routes of the cluster and of its operations."""
 
 from dataclasses import replace
+from operator import itemgetter
 
 import pytest
 from confluent_kafka import Producer
 
-from quorumlog.admin.retry import poll
 from quorumlog.testing import Cluster
 from quorumlog.web.console import history
 from quorumlog.web.console.api import cluster as routes
+from tests.support.waiting import wait_until
 
 
 @pytest.fixture
@@ -20,16 +21,14 @@ def cluster(monkeypatch):
         yield running
 
 
-def until(read, is_done):
-    found = poll(read, is_done, timeout_s=30, pause_s=0.05)
-    assert is_done(found), found
-    return found
-
-
 def test_a_fail_over_is_in_the_health_the_map_the_timeline_and_the_explanation(api, cluster):
+    def failed_over():
+        overview = api.get("cluster")
+        return overview if overview["under_replicated"] and not overview["leaderless"] else None
+
     assert api.get("cluster")["is_healthy"]
     cluster.kill(victim := cluster.leader("orders", 0))
-    overview = until(lambda: api.get("cluster"), lambda one: one["under_replicated"] and not one["leaderless"])
+    overview = wait_until(failed_over, timeout_s=30)
     assert not overview["is_healthy"] and overview["reasons"][0].startswith(f"node {victim} ")
     first = api.get("cluster/map", topic="ORD")["partitions"][0]
     assert first["leader"] != victim and victim in first["replicas"] and victim not in first["in_sync"]
@@ -46,10 +45,14 @@ def test_a_healthy_cluster_can_have_warnings(api, monkeypatch):
 
 
 def test_a_map_that_is_too_large_has_the_partitions_with_a_problem(api, cluster, monkeypatch):
+    def has_all_problems():
+        overview = api.get("cluster")
+        return overview["leaderless"] and overview["under_replicated"] >= 3
+
     monkeypatch.setattr(routes, "MAPPED_MAX", 3)
     cluster.create_topic("a", partitions=3, replicas=1)
     cluster.kill(cluster.leader("a", 2))
-    until(lambda: api.get("cluster"), lambda one: one["leaderless"] and one["under_replicated"] >= 3)
+    wait_until(has_all_problems, timeout_s=30)
     found = api.get("cluster/map")
     assert found["total"] == 6
     assert [(one["topic"], one["partition"]) for one in found["partitions"]] == [("a", 2), ("orders", 0), ("orders", 1)]
@@ -63,7 +66,7 @@ def test_the_traffic_is_counted_for_the_leader(api, cluster):
         assert producer.flush(30) == 0
         return {one["node"] for one in api.get("cluster/traffic") if any(point["value"] for point in one["points"])}
 
-    assert until(busy, bool) == {cluster.leader("orders", 1)}
+    assert wait_until(busy, timeout_s=30) == {cluster.leader("orders", 1)}
 
 
 def test_quorum_and_disks_name_each_node(api):
@@ -83,9 +86,9 @@ def test_a_drain_does_what_its_preview_says(api):
     }
     assert api.get("cluster")["nodes"][1]["service"] == "in service"
     api.send("PUT", "node", drain)
-    until(lambda: api.get("cluster")["nodes"][1], lambda node: (node["service"], node["leads"]) == ("drained", 0))
+    wait_until(lambda: itemgetter("service", "leads")(api.get("cluster")["nodes"][1]) == ("drained", 0), timeout_s=30)
     api.send("PUT", "node", {"node": 2, "service": "in service"})
-    until(lambda: api.get("cluster")["nodes"][1], lambda node: node["service"] == "in service")
+    wait_until(lambda: api.get("cluster")["nodes"][1]["service"] == "in service", timeout_s=30)
     assert api.post("node/preview", {"node": 2, "service": "decommissioned"}, expect=409)
     assert "no node 9" in api.send("PUT", "node", {"node": 9, "service": "drained"}, expect=404)["error"]["message"]
 
@@ -96,15 +99,13 @@ def test_moves_crowd_a_node_and_a_balance_relieves_it(api, cluster):
     move = {"topic": "single", "to": [1], "throttle": "10MB/s"}
     assert len(api.post("moves/preview", move)) == 6
     api.post("moves", move)
-    until(
-        lambda: api.get("cluster/map", topic="single")["partitions"], lambda found: all(one["replicas"] == [1] for one in found)
-    )
+    wait_until(lambda: all(one["replicas"] == [1] for one in api.get("cluster/map", topic="single")["partitions"]), timeout_s=30)
     api.send("DELETE", "throttles")
-    until(lambda: api.get("balance"), lambda plan: plan["moves"])
+    wait_until(lambda: api.get("balance")["moves"], timeout_s=30)
     api.post("balance", {})
-    until(lambda: api.get("cluster")["nodes"][0]["replicas"], lambda count: count < 12)
+    wait_until(lambda: api.get("cluster")["nodes"][0]["replicas"] < 12, timeout_s=30)
     api.send("DELETE", "balance")
-    until(lambda: api.get("balance"), lambda plan: not plan["is_running"])
+    wait_until(lambda: not api.get("balance")["is_running"], timeout_s=30)
 
 
 @pytest.mark.parametrize(

@@ -6,10 +6,10 @@ from itertools import count
 import pytest
 
 from quorumlog.admin import Admin
-from quorumlog.admin.retry import poll
 from quorumlog.web.console.api.records.internal import internal_json
 from tests.cluster.streams_group import start_application
 from tests.coordinators.streams.test_records import KAFKA
+from tests.support.waiting import wait_until
 from tests.web.shop import HUGE, member, write
 from tests.web.transacting import open_transaction
 
@@ -141,7 +141,7 @@ def test_the_marker_of_a_transaction_is_no_waiting_record(api, admin, cluster):
     assert "has reached an open transaction" in finding("held")
     assert [api.get("group", name=group)["lag"] for group in ("held", "behind")] == ["3", "1"]
     producer.commit_transaction(30)
-    poll(lambda: api.get("records/logs", topic=topic.name)["end"], lambda end: end == "4", timeout_s=30, pause_s=0.05)
+    wait_until(lambda: api.get("records/logs", topic=topic.name)["end"] == "4", timeout_s=30)
     assert finding("done").startswith("The group has no members, and has read everything.")
     assert api.get("group", name="done")["lag"] == "0"
     assert "1 record waits" in finding("behind")

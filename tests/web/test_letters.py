@@ -3,7 +3,7 @@
 from confluent_kafka import AcknowledgeType
 
 from tests.cli.queueing import finish, send, worker
-from tests.clients.stage import eventually
+from tests.support.waiting import wait_until
 from tests.web.producing import BIG, letter, produce
 
 
@@ -63,12 +63,12 @@ def test_letters_of_a_queue_are_discarded_and_redelivered(api, cluster):
     send(cluster, queue, "seen", "new")
     with worker(cluster, queue) as consumer:
         finish(consumer, AcknowledgeType.REJECT)
-        eventually(lambda: cluster.records(topic), "the first letter", 30)
+        wait_until(lambda: cluster.records(topic), "the first letter", timeout_s=30)
         until = read(api, topic)["until"]
         finish(consumer, AcknowledgeType.REJECT)
-        eventually(lambda: cluster.records(topic)[1:], "the second letter", 30)
+        wait_until(lambda: cluster.records(topic)[1:], "the second letter", timeout_s=30)
         assert api.post("letters/discard", {"topic": topic, "until": until})[-1]["count"] == "1"
-        eventually(lambda: read(api, topic)["count"] == "1", "the note", 30)
+        wait_until(lambda: read(api, topic)["count"] == "1", "the note", timeout_s=30)
         assert api.post("letters/preview", {"topic": topic})[-1]["redeliveries"] == [
             {"topic": queue, "group": queue, "count": "1"}
         ]

@@ -7,9 +7,9 @@ import pytest
 from quorumlog.admin import Admin
 from quorumlog.admin.acls import Operation, ResourceType
 from quorumlog.admin.grants import acls_for
-from quorumlog.admin.retry import poll
 from quorumlog.admin.schemas import choice
 from quorumlog.testing import Cluster
+from tests.support.waiting import wait_until
 
 ID, NOTE = {"name": "id", "type": "long"}, {"name": "note", "type": "string"}
 
@@ -146,7 +146,8 @@ def test_another_node_serves_the_schemas_after_a_failure(serve):
         (node,) = [one for one in cluster.nodes if used.endswith(one.http)]
         cluster.kill(node.node_id)
         api.get("schemas", expect=503)
-        found = poll(lambda: api.http.get("schemas"), lambda response: response.is_success, timeout_s=30, pause_s=0.05).json()
+        wait_until(lambda: api.http.get("schemas").is_success, timeout_s=30)
+        found = api.get("schemas")
         assert (found["registry"] != used, [row["subject"] for row in found["subjects"]]) == (True, ["lasting"])
 
 

@@ -8,7 +8,7 @@ import pytest
 from quorumlog.admin import Admin, Security, Servers
 from quorumlog.web.console import viewers
 from tests.cluster.listeners import cluster_with
-from tests.cluster.raw import eventually
+from tests.support.waiting import wait_until
 from tests.web.conftest import PASSWORD, Api
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
@@ -55,12 +55,12 @@ def test_a_session_ends_with_its_user_also_if_the_first_node_of_the_console_is_d
     ):
         admin.users.create("bob", PASSWORD)
         api = serve(Servers(cluster.bootstrap("SECURED").split(",")[0], Security("SASL_PLAINTEXT")))
-        eventually(lambda: api.http.post("session", json={"user": "bob", "password": PASSWORD}).is_success)
+        wait_until(lambda: api.http.post("session", json={"user": "bob", "password": PASSWORD}).is_success)
         api.get("topics/names")
         cluster.stop(cluster.nodes[0].node_id)
         admin.users.delete("bob")
         monkeypatch.setattr(viewers, "VERIFIED_S", 0)
-        eventually(lambda: api.get("session")["user"] is None)
+        wait_until(lambda: api.get("session")["user"] is None)
 
 
 def test_a_tail_ends_when_the_password_changes_although_no_request_follows(serve, secured, monkeypatch):

@@ -10,12 +10,12 @@ from confluent_kafka import KafkaError, Producer
 from playwright.sync_api import expect
 
 from quorumlog.admin import Admin, AdminError, Security, Servers
-from quorumlog.admin.retry import poll
 from quorumlog.cli.main import quorumlog
 from quorumlog.node.telemetry.declared import METRICS
 from quorumlog.testing import Cluster, MemoryObjects
 from tests.cluster.listeners import ListenersCluster, cluster_with
-from tests.tiering.shop import QUICK, TIERED, until, wait_uploaded, write
+from tests.support.waiting import wait_until
+from tests.tiering.shop import QUICK, TIERED, wait_uploaded, write
 from tests.web.conftest import PASSWORD, Api
 from tests.web.test_access_pages import confirm, fill, press
 
@@ -61,7 +61,8 @@ def test_the_commands_show_usage_and_name_what_is_wrong(shared):
         producer.produce("acme.orders", bytes(600_000), on_delivery=lambda error, _: errors.append(error and error.code()))
         assert producer.flush(30) == 0
     assert errors == [None, None, KafkaError.POLICY_VIOLATION]
-    shown = poll(lambda: run(at, "tenants describe acme"), lambda text: "1.1 MiB of" in text, timeout_s=30, pause_s=0.1)
+    wait_until(lambda: "1.1 MiB of" in run(at, "tenants describe acme"), timeout_s=30, pause_s=0.1)
+    shown = run(at, "tenants describe acme")
     assert "partitions: 2 of 4\nstored: 1.1 MiB of 976.6 KiB" in shown
     assert [one["name"] for one in json.loads(run(at, "tenants list --output json"))] == ["acme", "beta"]
     metrics = httpx2.get(f"http://{shared.nodes[0].http}/metrics", auth=("scraper", PASSWORD), trust_env=False).text
@@ -143,13 +144,19 @@ def test_a_bucket_counts_for_a_tenant_and_brings_it_back():
         old.create_topic("acme.t", partitions=1, configs=TIERED)
         write(old, "acme.t", [(None, bytes(10_000))])
         wait_uploaded(admin, "acme.t")
-        until(lambda: (usage := admin.tenants.describe("acme").usage) and usage.stored_bytes > 10_000, "the usage")
+        wait_until(
+            lambda: (usage := admin.tenants.describe("acme").usage) and usage.stored_bytes > 10_000, "the usage", timeout_s=90
+        )
     with (
         Cluster(nodes=1, settings=settings, object_store=MemoryObjects(), restore_from=store) as new,
         Admin(new.bootstrap_servers) as admin,
     ):
         assert admin.tenants.describe("acme").users == ["ann"]
-        until(lambda: (usage := admin.tenants.describe("acme").usage) and usage.stored_bytes > 10_000, "the bytes in the bucket")
+        wait_until(
+            lambda: (usage := admin.tenants.describe("acme").usage) and usage.stored_bytes > 10_000,
+            "the bytes in the bucket",
+            timeout_s=90,
+        )
         with pytest.raises(AdminError, match=r"partitions\.max is 1"):
             admin.topics.create("acme.more", partitions=1)
 

@@ -23,8 +23,8 @@ from confluent_kafka import Producer
 from quorumlog.partitions.appending import Appender
 from quorumlog.testing import LocalCluster
 from quorumlog.wire.batches import iterate_headers
-from tests.cluster.raw import eventually
 from tests.support.events import create_topic
+from tests.support.waiting import wait_until
 from tools.bench.cores import decide
 from tools.bench.crew import Crew, run_clients
 from tools.bench.load import producing
@@ -128,7 +128,7 @@ def profiled_cost(load: Load, top: int) -> str:
             count = send()
             _signal_all(pids, signal.SIGUSR2)
             paths = [Path(f"{directory}/profile.{pid}") for pid in pids]
-            eventually(lambda: all(path.exists() for path in paths), PROFILE_TIMEOUT_S)
+            wait_until(lambda: all(path.exists() for path in paths), timeout_s=PROFILE_TIMEOUT_S, pause_s=0.02)
         return _table(pstats.Stats(*map(str, paths)), count, top)
 
 

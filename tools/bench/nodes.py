@@ -22,7 +22,8 @@ from quorumlog.wire.frames import FrameReader
 from quorumlog.wire.headers import read_response_header
 from quorumlog.wire.records.record import Record, build_batch
 from tests.cluster.leaders import leaders_of
-from tests.cluster.raw import RawConnection, eventually, framed, request_frame
+from tests.cluster.raw import RawConnection, framed, request_frame
+from tests.support.waiting import wait_until
 from tools.bench import targets
 from tools.bench.cores import Cores
 from tools.bench.crew import WorkersGate, run_clients
@@ -100,7 +101,7 @@ def _create_topic(bootstrap: str, assignment: list[list[int]]) -> None:
     topic = NewTopic(TOPIC, num_partitions=len(leaders), replica_assignment=assignment, config=config)
     admin = AdminClient({"bootstrap.servers": bootstrap})  # by name: it must live until the answer is there
     admin.create_topics([topic])[TOPIC].result(30)
-    eventually(lambda: sorted(leaders_of(bootstrap, TOPIC).values()) == sorted(leaders), ANSWER_TIMEOUT_S)
+    wait_until(lambda: sorted(leaders_of(bootstrap, TOPIC).values()) == sorted(leaders), timeout_s=ANSWER_TIMEOUT_S, pause_s=0.02)
 
 
 def send_again_and_again(

@@ -15,7 +15,8 @@ import click
 
 from quorumlog.local.layout import LocalNode
 from quorumlog.testing import LocalCluster
-from tests.cluster.raw import RawConnection, batch, eventually, other_than
+from tests.cluster.raw import RawConnection, batch, other_than
+from tests.support.waiting import wait_until
 from tools.bench.meters import cpu_s
 
 TIMEOUT_S, IDLE_S, PING_PAUSE_S = 60.0, 3.0, 0.02
@@ -137,7 +138,7 @@ def _produce(cluster: LocalCluster, name: str, partitions: range) -> None:
                 return True
         return False
 
-    eventually(is_committed, TIMEOUT_S)
+    wait_until(is_committed, timeout_s=TIMEOUT_S, pause_s=0.02)
 
 
 def _describe_all(cluster: LocalCluster) -> None:
@@ -150,7 +151,9 @@ def _delete(cluster: LocalCluster, names: list[str]) -> None:
     """Until the logs are gone from all disks."""
     with RawConnection(cluster.nodes[0].kafka, timeout_s=2 * TIMEOUT_S) as node:
         node.ask("delete_topics", 5, topic_names=names, timeout_ms=int(TIMEOUT_S * 1000))
-    eventually(lambda: not any(any(node.data_dir.glob("logs/large-*")) for node in cluster.nodes), TIMEOUT_S)
+    wait_until(
+        lambda: not any(any(node.data_dir.glob("logs/large-*")) for node in cluster.nodes), timeout_s=TIMEOUT_S, pause_s=0.02
+    )
 
 
 def _running(cluster: LocalCluster) -> list[LocalNode]:

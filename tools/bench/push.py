@@ -13,7 +13,8 @@ from quorumlog.admin import Admin
 from quorumlog.admin.subscriptions import control
 from quorumlog.testing import LocalCluster
 from tests.gateway.push.processes import gateway, receiver, url_of
-from tests.gateway.push.receivers import Hook, until
+from tests.gateway.push.receivers import Hook
+from tests.support.waiting import wait_until
 
 TOPIC, RECORD_BYTES = "orders", 200
 WARM_SHARE = 0.2
@@ -64,9 +65,9 @@ def _rate(producer: Producer, accepted: Path, records: int) -> float:
 
     before = count()
     _write(producer, records)
-    until(lambda: count() >= before + records * WARM_SHARE, TIMEOUT_S)
+    wait_until(lambda: count() >= before + records * WARM_SHARE, timeout_s=TIMEOUT_S)
     began, first = time.monotonic(), count()
     if first >= before + records:
         raise click.ClickException("the push was too short to measure: raise --records")
-    until(lambda: count() >= before + records, TIMEOUT_S)
+    wait_until(lambda: count() >= before + records, timeout_s=TIMEOUT_S)
     return (count() - first) / (time.monotonic() - began)

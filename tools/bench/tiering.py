@@ -17,8 +17,9 @@ import click
 from confluent_kafka import Consumer, Producer, TopicPartition
 
 from quorumlog.testing import LocalCluster
-from tests.cluster.raw import batch, eventually, leader_of, produce, to_leader
+from tests.cluster.raw import batch, leader_of, produce, to_leader
 from tests.support import seaweed
+from tests.support.waiting import wait_until
 from tools.bench import delayed_store_node
 from tools.bench.meters import cpu_s, resident_mib
 from tools.bench.tiering_year import measure_year
@@ -173,7 +174,7 @@ def _wait_uploaded(cluster: LocalCluster, topic: str, end: int) -> None:
             answer = node.ask("list_offsets", 11, replica_id=-1, isolation_level=0, topics=wanted)
             return bool(answer.topics[0].partitions[0].offset >= end)
 
-        eventually(is_uploaded, 600)
+        wait_until(is_uploaded, timeout_s=600, pause_s=0.02)
 
 
 def _say(what: str, ratio: float, *, most: float) -> None:

@@ -24,7 +24,8 @@ from quorumlog.node.recovery.plan import MAGIC, RESULT, encode_document
 from quorumlog.partitions.remote.layout import partition_directory
 from quorumlog.partitions.remote.sealed import verify_and_strip_seal
 from quorumlog.testing import LocalCluster
-from tests.cluster.raw import RawConnection, eventually, fetch, to_leader
+from tests.cluster.raw import RawConnection, fetch, to_leader
+from tests.support.waiting import wait_until
 from tools.bench import held_loop_node
 from tools.bench.aged_logs import MINUTE_MS, TOPIC, WEEK, YEAR, AgedLog, aged_log
 from tools.bench.aged_store import AgedStore, aged_store
@@ -121,7 +122,7 @@ def _node(site: Site, young: AgedLog, year: AgedLog) -> None:
     def deleting(change: Callable[[], object]) -> None:
         change()
         before = site.store.deleted_count
-        eventually(lambda: site.store.deleted_count > before, TIMEOUT_S)
+        wait_until(lambda: site.store.deleted_count > before, timeout_s=TIMEOUT_S, pause_s=0.02)
         time.sleep(PHASE_S)
 
     with site.cluster([year] * PARTITIONS, remote_merge_objects=0) as cluster, _admin(cluster) as admin:
@@ -146,7 +147,7 @@ def _read_each(cluster: LocalCluster, end: int) -> None:
 
 
 def _read_at(node: RawConnection, partition: int, offset: int) -> None:
-    eventually(lambda: fetch(node, TOPIC, offset, partition=partition).records, TIMEOUT_S)
+    wait_until(lambda: fetch(node, TOPIC, offset, partition=partition).records, timeout_s=TIMEOUT_S, pause_s=0.02)
 
 
 def _search(cluster: LocalCluster) -> None:
@@ -157,7 +158,7 @@ def _search(cluster: LocalCluster) -> None:
             node.ask, "list_offsets", 7, replica_id=-1, isolation_level=0, topics=[{"name": TOPIC, "partitions": [asked]}]
         )
         started = time.monotonic()
-        eventually(lambda: ask().topics[0].partitions[0].offset > YEAR - WEEK, TIMEOUT_S)
+        wait_until(lambda: ask().topics[0].partitions[0].offset > YEAR - WEEK, timeout_s=TIMEOUT_S, pause_s=0.02)
         click.echo(f"first search by time in a year that is not merged, without a delay: {time.monotonic() - started:.1f} s")
 
 
@@ -198,7 +199,7 @@ def _reads(site: Site, year: AgedLog, merged: AgedLog) -> None:
 def _merges(site: Site, year: AgedLog) -> None:
     with site.cluster([year], delay_s=DELAY_S):
         started = time.monotonic()
-        eventually(lambda: site.store.deleted_count >= MERGED, TIMEOUT_S)
+        wait_until(lambda: site.store.deleted_count >= MERGED, timeout_s=TIMEOUT_S, pause_s=0.02)
         took_s, done = time.monotonic() - started, site.store.deleted_count
     click.echo(f"merging a year, from {done} objects in {took_s:.0f} s: {took_s * YEAR / done / 60:.0f} minutes")
 

@@ -5,8 +5,9 @@ import os
 import subprocess
 import sys
 import threading
-import time
 from pathlib import Path
+
+from tests.support.waiting import wait_until
 
 MANUAL = Path(__file__).parents[3] / "docs" / "features" / "chaos.md"
 
@@ -35,7 +36,7 @@ class Command:
         os.killpg(self._process.pid, number)
 
     def wait_for(self, text):
-        wait_until(lambda: text in self.progress or not self._threads[0].is_alive())
+        wait_until(lambda: text in self.progress or not self._threads[0].is_alive(), timeout_s=180)
         assert text in self.progress, self.progress
 
     def result(self, timeout_s=300):
@@ -60,10 +61,3 @@ def documented(beginning, containing):
     """Return the words after `beginning` of the manual's only command that contains a text."""
     [line] = [line for line in MANUAL.read_text().splitlines() if line.startswith(beginning) and containing in line]
     return line.removeprefix(beginning).split()
-
-
-def wait_until(is_true, timeout_s=180):
-    deadline = time.monotonic() + timeout_s
-    while not is_true():
-        assert time.monotonic() < deadline, f"not within {timeout_s} s"
-        time.sleep(0.05)

@@ -7,9 +7,10 @@ import pytest
 from quorumlog.admin import Admin
 from quorumlog.wire.ids import TopicPartition
 from tests.clients.kafka_peer import KafkaCluster
+from tests.support.waiting import wait_until
 from tests.upgrade.released import WORKING_TREE
 
-from .running import Command, wait_until
+from .running import Command
 
 pytestmark = [pytest.mark.nightly, pytest.mark.process, pytest.mark.needs("java"), pytest.mark.timeout(900)]
 
@@ -34,14 +35,14 @@ def test_an_unclean_election_loses_records(tmp_path):
             return admin.topics.offsets([place], -1)[place]
 
         WORKING_TREE.run("topics", "reassign", f"{topic}:0", "--to=1,2", "--yes", "-b", kafka.bootstrap_servers)
-        wait_until(lambda: set(partition().replicas) == {1, 2})
+        wait_until(lambda: set(partition().replicas) == {1, 2}, timeout_s=180)
         kafka.stop(2)
-        wait_until(lambda: tuple(partition().in_sync) == (1,))
+        wait_until(lambda: tuple(partition().in_sync) == (1,), timeout_s=180)
         shared = end()
-        wait_until(lambda: end() > shared + 100)
+        wait_until(lambda: end() > shared + 100, timeout_s=180)
         kafka.kill(1)
         kafka.start(2)
-        wait_until(lambda: partition().leader == 2)
+        wait_until(lambda: partition().leader == 2, timeout_s=180)
         kafka.start(1)
         command.signal(signal.SIGINT)
         status, result = command.result()

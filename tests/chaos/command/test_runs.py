@@ -11,8 +11,9 @@ from quorumlog.chaos.targets.target import Action
 from quorumlog.cli.chaos import chaos
 from quorumlog.partitions.producers.states import ProducerStates
 from quorumlog.testing import Cluster, LocalCluster
+from tests.support.waiting import wait_until
 
-from .running import Command, documented, wait_until
+from .running import Command, documented
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(400)]
 
@@ -42,7 +43,7 @@ def test_a_broker_that_acknowledges_without_appending_is_found(cluster, tmp_path
     monkeypatch.setattr(ProducerStates, "check", mistake_for_duplicate)
     with Command(tmp_path, "-b", cluster.bootstrap_servers) as command:
         command.wait_for("the load is running")
-        wait_until(lambda: dropped)
+        wait_until(lambda: dropped, timeout_s=180)
         command.signal(signal.SIGINT)
         status, result = command.result()
     assert (status, result["result"], result["records"]["lost"]) == (1, "violated", dropped[0])
@@ -52,9 +53,9 @@ def test_a_broker_that_acknowledges_without_appending_is_found(cluster, tmp_path
 
 def test_a_killed_command_undoes_its_fault_and_deletes_its_topics(cluster, tmp_path):
     with Command(tmp_path, "-b", cluster.bootstrap_servers, *MARKERS) as command:
-        wait_until((tmp_path / "down").exists)
+        wait_until((tmp_path / "down").exists, timeout_s=180)
         command.signal(signal.SIGKILL)
-    wait_until(lambda: not (tmp_path / "down").exists() and cluster.topics() == ["orders"])
+    wait_until(lambda: not (tmp_path / "down").exists() and cluster.topics() == ["orders"], timeout_s=180)
 
 
 def test_nothing_happens_without_consent_or_with_a_node_down(cluster, tmp_path, monkeypatch):
@@ -109,7 +110,7 @@ def test_sigterm_heals_a_local_cluster(tmp_path):
         LocalCluster(3) as cluster,
         Command(tmp_path, "--local", cluster.directory, "--faults=kill", "--fault-duration=5") as command,
     ):
-        wait_until(lambda: "stopped" in cluster.states().values())
+        wait_until(lambda: "stopped" in cluster.states().values(), timeout_s=180)
         command.signal(signal.SIGTERM)
         status, result = command.result()
         assert (status, result["reasons"], result["records"]["unverified"]) == (3, ["the run was interrupted"], 0)

@@ -17,6 +17,7 @@ from quorumlog.chaos.load.transactions import MOVED, TRANSACTIONAL, Transactiona
 from quorumlog.chaos.load.transactors import Transactor
 from quorumlog.checker.history import HistoryWriter, Operation
 from tests.support.events import create_topic
+from tests.support.waiting import wait_until
 
 from .group_members import Asker, GroupMember
 from .group_watch import GroupCounts
@@ -95,14 +96,13 @@ def start(
 
 def _wait_led(bootstrap: str, topics: list[str], partitions: int) -> None:
     admin = AdminClient({"bootstrap.servers": bootstrap, "log_level": 0})
-    deadline = time.monotonic() + LED_WITHIN_S
-    while time.monotonic() < deadline:
+
+    def all_have_leaders() -> bool:
         known = admin.list_topics(timeout=LED_WITHIN_S).topics
         leaders = [one.leader for topic in topics if topic in known for one in known[topic].partitions.values()]
-        if len(leaders) == partitions * len(topics) and min(leaders) >= 0:
-            return
-        time.sleep(0.05)
-    raise TimeoutError(f"not all partitions of {topics} have a leader after {LED_WITHIN_S} s")
+        return len(leaders) == partitions * len(topics) and min(leaders) >= 0
+
+    wait_until(all_have_leaders, f"all partitions of {topics} have a leader", timeout_s=LED_WITHIN_S, raises=TimeoutError)
 
 
 class Running:

@@ -13,7 +13,7 @@ from quorumlog.chaos.load.ledger import Ledger
 from quorumlog.chaos.load.readers import Reader
 from quorumlog.chaos.load.values import name_in, seal
 from quorumlog.checker.history import HistoryWriter, Operation, Poll, read_history
-from tests.cluster.raw import eventually
+from tests.support.waiting import wait_until
 
 
 class FakeLog:
@@ -80,10 +80,7 @@ class ReaderHarness:
     def read_until(self, condition: Callable[[], bool], change: Callable[[], None], *, finish_s: float = 10.0) -> list[Operation]:
         """The history of a reader that reads until the condition is true, sees the change, and then reads everything again."""
         self.reader.start()
-        deadline = time.monotonic() + 30
-        while not condition():
-            assert time.monotonic() < deadline
-            time.sleep(0.001)
+        wait_until(condition, timeout_s=30, pause_s=0.001)
         change()
         self.reader.finish(time.monotonic() + finish_s)
         self.reader.join(30)
@@ -166,7 +163,7 @@ def test_an_end_that_cannot_be_reached_is_told(tmp_path: Path) -> None:
 
     def read_again() -> None:
         stage.reader.finish(float("inf"))
-        eventually(lambda: stage.read_count == 40)
+        wait_until(lambda: stage.read_count == 40)
 
     operations = stage.read_until(lambda: stage.read_count == 20, read_again, finish_s=0.0)
     assert stage.reader.missing == {"orders-1": 2}

@@ -13,6 +13,7 @@ from quorumlog.chaos.load.producing import Answer, OnAnswer, outcome_of
 from quorumlog.chaos.load.senders import Sender
 from quorumlog.chaos.load.values import name_in
 from quorumlog.checker.history import HistoryWriter, Operation, Outcome, Send, read_history
+from tests.support.waiting import wait_until
 
 from .pieces import Piece
 
@@ -75,10 +76,7 @@ class SenderHarness:
     def run_until(self, condition: Callable[[], bool], *, finish_s: float = 10.0) -> list[Operation]:
         """The history of a run that ends when the condition is true."""
         self.sender.start()
-        deadline = time.monotonic() + 30
-        while not condition():
-            assert time.monotonic() < deadline
-            time.sleep(0.001)
+        wait_until(condition, timeout_s=30, pause_s=0.001)
         self.sender.finish(time.monotonic() + finish_s)
         self.sender.join(30)
         self._history.close()

@@ -13,6 +13,7 @@ from quorumlog.chaos.load.producing import REFUSED, Answer, OnAnswer
 from quorumlog.chaos.load.transacting import Unusable
 from quorumlog.chaos.load.transactors import Transactor
 from quorumlog.checker.history import HistoryWriter, Operation, Outcome, Poll, Send, read_history
+from tests.support.waiting import wait_until
 
 from .test_readers import FakeConsumer, FakeLog
 
@@ -95,10 +96,7 @@ def history_of(
             rng=random.Random(5),
         )
         writer.start()
-        deadline = time.monotonic() + 30
-        while sum(one.begun for one in owner.instances) < count:
-            assert time.monotonic() < deadline
-            time.sleep(0.001)
+        wait_until(lambda: sum(one.begun for one in owner.instances) >= count, timeout_s=30, pause_s=0.001)
         writer.finish(time.monotonic() + 10)
         writer.join(30)
         assert not writer.is_alive()

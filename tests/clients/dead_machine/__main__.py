@@ -20,7 +20,8 @@ from tests.clients.dead_machine.scene import DEAD, FEED, Scene
 from tests.clients.dead_machine.trials import Consuming, Producing, Transacting
 from tests.clients.driver import REPOSITORY, Client
 from tests.clients.matrix import write_tables
-from tests.clients.stage import eventually
+from tests.clients.stage import WAIT_S
+from tests.support.waiting import wait_until
 
 PAGE = REPOSITORY / "docs" / "development" / "clients.md"
 BEGIN = "<!-- written by `make dead-machine ARGS=--write`: do not edit -->\n"
@@ -79,7 +80,7 @@ def run(mode, names, copies):
         for cases in (CONSUMERS * copies, PRODUCERS):
             started = {case.start(scene, clients[case.client]): case for case in cases if case.client in names}
             for trial, case in started.items():
-                eventually(trial.is_running, f"{case.client}, {case.title}: it has begun")
+                wait_until(trial.is_running, f"{case.client}, {case.title}: it has begun", timeout_s=WAIT_S)
             trials |= started
         assert scene.leaders(FEED)[DEAD] == scene.victim, "the leaders have moved before the failure: this machine is too busy"
         target.isolate(scene.victim)

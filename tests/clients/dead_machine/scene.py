@@ -8,8 +8,9 @@ from contextlib import contextmanager
 from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
 
 from tests.clients.dead_machine.hinting_all import FEEDER
-from tests.clients.stage import WAIT_S, eventually, java_hash
+from tests.clients.stage import WAIT_S, java_hash
 from tests.cluster.raw import RawConnection
+from tests.support.waiting import wait_until
 
 PARTITIONS = (0, 1, 2)
 DEAD, HEALTHY = 0, (1, 2)  # the partition that the victim leads, and the others
@@ -50,7 +51,11 @@ class Scene:
 
     def new_id(self, kind):
         """Return a group id or a transactional id that the controller coordinates."""
-        eventually(lambda: not self.ask("find_coordinator", 3, key="any", key_type=kind).error_code, "there are coordinators")
+        wait_until(
+            lambda: not self.ask("find_coordinator", 3, key="any", key_type=kind).error_code,
+            "there are coordinators",
+            timeout_s=WAIT_S,
+        )
         leaders = self.leaders(INTERNAL_TOPICS[kind])
         assert self.controller in leaders.values(), leaders
         names = (f"id-{number}" for number in self._numbers)

@@ -19,6 +19,7 @@ from quorumlog.testing import LocalCluster
 from tests.clients.jobs import long_workers
 from tests.clients.jobs.processes import worker_process
 from tests.cluster.raw import bugs_in
+from tests.support.waiting import wait_until
 
 KEPT = Path(".run/long-job").absolute()
 QUEUES = tuple(long_workers.WORKERS)
@@ -83,12 +84,16 @@ def _send_jobs(servers: str, seconds: float) -> None:
 
 
 def _wait_for(subject: str, has_it: Callable[[str], bool]) -> None:
-    deadline = time.monotonic() + PATIENCE_S
-    for queue in QUEUES:
-        while not has_it(queue):
-            if time.monotonic() > deadline:
-                raise click.ClickException(f"queue {queue} lacks {subject} after {PATIENCE_S} s; see {KEPT}")
-            time.sleep(1)
+    def lacking() -> list[str]:
+        return [queue for queue in QUEUES if not has_it(queue)]
+
+    wait_until(
+        lambda: not lacking(),
+        lambda: f"the queues {lacking()} have {subject}; see {KEPT}",
+        timeout_s=PATIENCE_S,
+        pause_s=1,
+        raises=click.ClickException,
+    )
     click.echo(f"{time.strftime('%X')} each queue has {subject}")
 
 

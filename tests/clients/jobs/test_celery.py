@@ -9,7 +9,9 @@ from contextlib import contextmanager, suppress
 import pytest
 from celery import Celery, group
 
-from .test_workers import WAIT_S, eventually
+from tests.support.waiting import wait_until
+
+from .test_workers import WAIT_S
 
 APPLICATION = """
 import pathlib, time
@@ -55,7 +57,7 @@ def test_an_application_runs_with_only_its_broker_url(cluster, admin, tmp_path):
         add = app.signature("add", [1])
         hanging = app.send_task("hang_once")
         with worker(url, tmp_path, "prefork"):
-            eventually((tmp_path / "hanging").exists)
+            wait_until((tmp_path / "hanging").exists, timeout_s=WAIT_S)
             assert (add.clone([1]) | add | add).delay().get(WAIT_S) == 4
             assert app.send_task("flaky").get(WAIT_S) == 1
             active = app.control.inspect(["prefork@test"], timeout=WAIT_S).active()
@@ -63,6 +65,6 @@ def test_an_application_runs_with_only_its_broker_url(cluster, admin, tmp_path):
         with worker(url, tmp_path, "threads") as second:
             assert hanging.get(WAIT_S) == "again"
             assert group([add.clone([number]) for number in range(3)], app=app).delay().get(WAIT_S) == [1, 2, 3]
-            eventually(lambda: admin.queues.describe("celery").accepted >= 9)
+            wait_until(lambda: admin.queues.describe("celery").accepted >= 9, timeout_s=WAIT_S)
             second.terminate()
             assert second.wait(WAIT_S) == 0

@@ -11,8 +11,9 @@ from quorumlog.admin.records.letters import read_letters
 from quorumlog.clients import jobs
 from quorumlog.clients.celery.routing import Binding
 from quorumlog.clients.celery.url import parse_url
+from tests.support.waiting import wait_until
 
-from .test_workers import WAIT_S, eventually
+from .test_workers import WAIT_S
 
 
 @pytest.fixture
@@ -79,7 +80,10 @@ def test_messages_are_acknowledged_rejected_or_returned(url, cluster, admin, nam
     with Connection(url) as connection:
         [again] = receive(connection, Queue("q"))
         assert (again.payload, again.delivery_info["redelivered"]) == (["prefetched"], True)
-    eventually(lambda: [letter.message.value() for letter in read_letters(admin, f"dlq.{name}.q")] == [b"foreign", b'["bad"]'])
+    wait_until(
+        lambda: [letter.message.value() for letter in read_letters(admin, f"dlq.{name}.q")] == [b"foreign", b'["bad"]'],
+        timeout_s=WAIT_S,
+    )
 
 
 def test_each_listener_gets_a_broadcast_and_applies_accept_content(url):
@@ -124,7 +128,7 @@ def test_waiting_commands_outlast_their_channel_but_not_their_connection(url):
     with Connection(url) as connection:
         with connection.channel() as channel, connection.Consumer([queue], channel):
             connection.Producer().publish("revoke", exchange=queue.exchange)
-            eventually(lambda: channel.queue_declare(queue.name, passive=True).message_count)
+            wait_until(lambda: channel.queue_declare(queue.name, passive=True).message_count, timeout_s=WAIT_S)
         assert receive(connection, queue)[0].payload == "revoke"
         mailboxes = connection.default_channel.broker.mailboxes
     assert mailboxes.find(queue.name) is None

@@ -13,9 +13,9 @@ import pytest
 
 from quorumlog.admin import Admin, InvalidInput, NotFound
 from quorumlog.admin.records.letters import read_letters
-from quorumlog.admin.retry import poll
 from quorumlog.clients import jobs
 from quorumlog.testing import Cluster
+from tests.support.waiting import wait_until
 
 WAIT_S = 40
 
@@ -37,10 +37,6 @@ def fill(cluster, name, values, **options):
     with jobs.Sender(cluster.bootstrap_servers) as sender:
         for value in values:
             sender.send(name, value)
-
-
-def eventually(observe):
-    assert poll(observe, bool, timeout_s=WAIT_S, pause_s=0.05)
 
 
 class Gate:
@@ -80,7 +76,7 @@ def test_dead_letter_records_have_the_reason_and_the_traceback(cluster, admin, n
     times = []
     fill(cluster, name, ["flaky", "bad", b"{"], attempts=2, backoff_ms=3_600_000)
     with working(cluster, {name: handle}):
-        eventually(lambda: admin.topics.record_count(admin.topics.describe(f"dlq.{name}")) == 3)
+        wait_until(lambda: admin.topics.record_count(admin.topics.describe(f"dlq.{name}")) == 3, timeout_s=WAIT_S)
     causes = {letter.message.value(): letter.fields()["cause"] for letter in read_letters(admin, f"dlq.{name}")}
     assert {value: (cause["error"], cause["message"][:19]) for value, cause in causes.items()} == {
         b'"flaky"': ("DeliveryLimit", "KeyError: 'price'"),
@@ -94,7 +90,7 @@ def test_dead_letter_records_have_the_reason_and_the_traceback(cluster, admin, n
 def test_sigterm_finishes_the_running_job_and_takes_no_other(cluster, admin, name):
     def handle(job):
         os.kill(os.getpid(), signal.SIGTERM)
-        eventually(lambda: signals)
+        wait_until(lambda: signals, timeout_s=WAIT_S)
 
     fill(cluster, name, range(3))
     signals = []
@@ -170,8 +166,8 @@ def test_running_jobs_outlast_their_timeout_and_their_leader():
         with Admin(cluster.bootstrap_servers) as admin, working(cluster, {"long": gate}, concurrency=2):
             gate.take(2)
             with working(cluster, {"long": rival}):
-                eventually(lambda: admin.queues.describe("long").hung_workers)
+                wait_until(lambda: admin.queues.describe("long").hung_workers, timeout_s=WAIT_S)
                 cluster.kill(cluster.leader("long"))
                 gate.opened.set()
-                eventually(lambda: admin.queues.describe("long").accepted == 2)
+                wait_until(lambda: admin.queues.describe("long").accepted == 2, timeout_s=WAIT_S)
     assert gate.started.empty() and rival.started.empty()

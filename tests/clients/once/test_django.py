@@ -18,9 +18,9 @@ from quorumlog.clients.once.errors import is_transient
 from quorumlog.connect import outbox
 from quorumlog.testing import Cluster
 from tests.cli.queueing import send
-from tests.clients.stage import eventually
 from tests.support.databases import postgres_server
 from tests.support.machine import POSTGRES_USER
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
 PAGE = Path(__file__).parents[3] / "docs" / "features" / "django.md"
@@ -64,7 +64,7 @@ def consume(cluster, group, database, handle, **options):
     with once.Consumer(
         group, ["orders"], database, {"bootstrap.servers": cluster.bootstrap_servers}, by_event_id=True, **options
     ) as consumer:
-        eventually(lambda: consumer.step(handle, 0.1), "the committed batch", 60)
+        wait_until(lambda: consumer.step(handle, 0.1), "the committed batch", timeout_s=60)
 
 
 @pytest.mark.parametrize("way", ["connection", "function"])

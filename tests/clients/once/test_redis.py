@@ -1,7 +1,6 @@
 """Offsets and event ids in Redis."""
 
 import subprocess
-import time
 from collections.abc import Iterator
 from datetime import timedelta
 from pathlib import Path
@@ -14,6 +13,7 @@ from quorumlog.admin.records.history import StoredPosition
 from quorumlog.clients import once
 from quorumlog.clients.once.errors import is_transient
 from quorumlog.clients.once.stores import store_for
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.needs("redis")
 PLACE = ("orders", 3)
@@ -27,10 +27,7 @@ def client(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Any]:
     with subprocess.Popen(words, stdout=subprocess.DEVNULL) as server:
         try:
             client = redis.Redis(unix_socket_path=socket)
-            deadline = time.monotonic() + 30
-            while not Path(socket).exists():
-                assert time.monotonic() < deadline
-                time.sleep(0.01)
+            wait_until(Path(socket).exists, "Redis listens", timeout_s=30)
             yield client
             client.close()
         finally:

@@ -1,10 +1,8 @@
 """What a worker needs of librdkafka, with a real node."""
 
-import time
-from collections.abc import Callable, Iterator
-from contextlib import closing, suppress
+from collections.abc import Iterator
+from contextlib import closing
 from threading import Event
-from typing import TypeVar
 
 import pytest
 from confluent_kafka import Producer
@@ -14,9 +12,9 @@ from quorumlog.clients.retries.records import Output, Spot
 from quorumlog.clients.retries.worker import GroupOffset, Unready
 from quorumlog.testing import Cluster
 from tests.support.events import create_topic
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
-Found = TypeVar("Found")
 LANE = ("orders", 0)
 
 
@@ -34,23 +32,14 @@ def cluster(servers: str) -> Iterator[KafkaCluster]:
         yield cluster
 
 
-def eventually(attempt: Callable[[], Found | None]) -> Found:
-    deadline = time.monotonic() + 45
-    while time.monotonic() < deadline:
-        with suppress(Unready):
-            if found := attempt():
-                return found
-    raise TimeoutError
-
-
 def test_a_paused_partition_is_read_again_after_a_rebalance(cluster: KafkaCluster, servers: str) -> None:
     """librdkafka keeps a pause when a partition is unassigned and assigned again."""
     producer = Producer({"bootstrap.servers": servers})
     producer.produce("billing.orders.retry.1", b"due")
     assert producer.flush(30) == 0
     for _assignment in range(2):
-        eventually(lambda: cluster.open([LANE]))
-        assert eventually(lambda: cluster.poll(0.05)).value == b"due"
+        wait_until(lambda: cluster.open([LANE]), timeout_s=45, pause_s=0, retry_on=Unready)
+        assert wait_until(lambda: cluster.poll(0.05), timeout_s=45, pause_s=0, retry_on=Unready).value == b"due"
         cluster.pause(Spot(*LANE, 1))
         cluster.release([LANE])
 
@@ -58,5 +47,7 @@ def test_a_paused_partition_is_read_again_after_a_rebalance(cluster: KafkaCluste
 def test_a_record_for_a_missing_topic_is_refused(cluster: KafkaCluster) -> None:
     """By default, librdkafka waits for the topic for longer than a transaction may last."""
     outputs = [Output("misspelled", None, None, b"", ())]
-    refused = eventually(lambda: cluster.commit(outputs, {Spot(*LANE, 0): GroupOffset(0)}))
+    refused = wait_until(
+        lambda: cluster.commit(outputs, {Spot(*LANE, 0): GroupOffset(0)}), timeout_s=45, pause_s=0, retry_on=Unready
+    )
     assert "UNKNOWN_TOPIC" in str(refused.reason)

@@ -4,24 +4,25 @@ from functools import partial
 
 from tests.clients.scenarios import Scenario
 from tests.clients.scenarios.records import numbered
-from tests.clients.stage import ClientScenario, eventually, refused
+from tests.clients.stage import WAIT_S, ClientScenario, refused
 from tests.cluster.barriers import wait_for_metadata
 from tests.cluster.libraries import Message
+from tests.support.waiting import wait_until
 
 
 def topics(at: ClientScenario) -> None:
     """Made, shown, grown, deleted."""
     call, name = at.client.call, at.name("life")
     call("create_topic", name=name, partitions=2, replicas=3, configs={"retention.ms": "123456"})
-    eventually(lambda: call("topics").get(name) == 2, f"{name} has 2 partitions")
+    wait_until(lambda: call("topics").get(name) == 2, f"{name} has 2 partitions", timeout_s=WAIT_S)
     refused(36, lambda: call("create_topic", name=name, partitions=2, replicas=3, configs={}))
     call("grow_topic", name=name, partitions=5)
-    eventually(lambda: call("topics").get(name) == 5, f"{name} has 5 partitions")
+    wait_until(lambda: call("topics").get(name) == 5, f"{name} has 5 partitions", timeout_s=WAIT_S)
     at.known_everywhere(name, 5)
     refused(37, lambda: call("grow_topic", name=name, partitions=3))
     assert at.client.produce(name, [Message(b"x", partition=4)], acks="all") == [(4, 0)]
     call("delete_topic", name=name)
-    eventually(lambda: name not in call("topics"), f"{name} is gone")
+    wait_until(lambda: name not in call("topics"), f"{name} is gone", timeout_s=WAIT_S)
     refused(3, lambda: call("delete_topic", name=name))
 
 
@@ -39,7 +40,7 @@ def topic_configs(at: ClientScenario) -> None:
     topic, key = at.topic(), "max.message.bytes"
     assert at.client.call("configs", type="topic", name=topic)[key] == "1048588"
     at.client.call("set_config", type="topic", name=topic, key=key, value="2000")
-    eventually(lambda: at.client.call("configs", type="topic", name=topic)[key] == "2000", f"{key} is 2000")
+    wait_until(lambda: at.client.call("configs", type="topic", name=topic)[key] == "2000", f"{key} is 2000", timeout_s=WAIT_S)
     refused(40, lambda: at.client.call("set_config", type="topic", name=topic, key=key, value="many"))
     wait_for_metadata(at.peer.bootstrap_servers)  # the leader may be another node than the one that showed the value
     refused(10, lambda: at.client.produce(topic, [Message(b"x" * 3000)], acks="all"))
@@ -59,8 +60,10 @@ def broker_configs(at: ClientScenario) -> None:
     assert found["num.partitions"] == "2", found["num.partitions"]
     assert {"log.retention.ms", "log.segment.bytes", "auto.create.topics.enable", "offsets.retention.minutes"} <= set(found)
     at.client.call("set_config", type="broker", name="1", key="log.retention.ms", value="604800000")
-    eventually(
-        lambda: at.client.call("configs", type="broker", name="1")["log.retention.ms"] == "604800000", "log.retention.ms is set"
+    wait_until(
+        lambda: at.client.call("configs", type="broker", name="1")["log.retention.ms"] == "604800000",
+        "log.retention.ms is set",
+        timeout_s=WAIT_S,
     )
     refused(42, lambda: at.client.call("set_config", type="broker", name="1", key="log.retention.ms", value="long"))
 
@@ -68,7 +71,7 @@ def broker_configs(at: ClientScenario) -> None:
 def group_configs(at: ClientScenario) -> None:
     group, key = at.name("configured"), "consumer.session.timeout.ms"
     at.client.call("set_config", type="group", name=group, key=key, value="46000")
-    eventually(lambda: at.client.call("configs", type="group", name=group).get(key) == "46000", f"{key} is set")
+    wait_until(lambda: at.client.call("configs", type="group", name=group).get(key) == "46000", f"{key} is set", timeout_s=WAIT_S)
     refused(40, lambda: at.client.call("set_config", type="group", name=group, key=key, value="1"))
 
 
@@ -83,7 +86,7 @@ def a_group(at: ClientScenario) -> tuple[str, str]:
     topic, group = at.topic(retention_ms="-1"), at.name("g")
     at.client.produce(topic, numbered(10), acks="all")
     member = at.join("a", group, topic)
-    eventually(lambda: len(member.records) == 10, "10 records are read")
+    wait_until(lambda: len(member.records) == 10, "10 records are read", timeout_s=WAIT_S)
     at.client.call("commit", member=member.name, metadata="kept")
     return topic, group
 
@@ -91,9 +94,11 @@ def a_group(at: ClientScenario) -> tuple[str, str]:
 def groups_shown(at: ClientScenario) -> None:
     _, group = a_group(at)
     assert group in at.client.call("groups")
-    eventually(lambda: at.client.call("group", group=group) == ["stable", 1], "the group is stable with one member")
+    wait_until(
+        lambda: at.client.call("group", group=group) == ["stable", 1], "the group is stable with one member", timeout_s=WAIT_S
+    )
     at.clear()
-    eventually(lambda: at.client.call("group", group=group) == ["empty", 0], "the group is empty")
+    wait_until(lambda: at.client.call("group", group=group) == ["empty", 0], "the group is empty", timeout_s=WAIT_S)
 
 
 def group_offsets(at: ClientScenario) -> None:
@@ -107,11 +112,11 @@ def group_offsets_set(at: ClientScenario) -> None:
     change = partial(at.client.call, "set_group_offset", group=group, topic=topic, partition=0, offset=4)
     refused(25, change)
     at.clear()
-    eventually(lambda: _is_empty(at, group), "the group is empty")
+    wait_until(lambda: _is_empty(at, group), "the group is empty", timeout_s=WAIT_S)
     change()
     assert at.group_ends(group, topic)[0][0] == 4
     member = at.join("b", group, topic)
-    eventually(lambda: len(member.records) == 6, "6 records are read")
+    wait_until(lambda: len(member.records) == 6, "6 records are read", timeout_s=WAIT_S)
     assert member.places[0] == (0, 4)
 
 
@@ -125,7 +130,7 @@ def group_offsets_forgotten(at: ClientScenario) -> None:
     forget = partial(at.client.call, "forget_group_offset", group=group, topic=topic, partition=0)
     refused(86, forget)
     at.clear()
-    eventually(lambda: _is_empty(at, group), "the group is empty")
+    wait_until(lambda: _is_empty(at, group), "the group is empty", timeout_s=WAIT_S)
     forget()
     assert at.group_ends(group, topic).get(0, (-1001, ""))[0] < 0
 
@@ -134,7 +139,7 @@ def groups_deleted(at: ClientScenario) -> None:
     _, group = a_group(at)
     refused(68, lambda: at.client.call("delete_group", group=group))
     at.clear()
-    eventually(lambda: _is_empty(at, group), "the group is empty")
+    wait_until(lambda: _is_empty(at, group), "the group is empty", timeout_s=WAIT_S)
     at.client.call("delete_group", group=group)
     found = [listing.group_id for listing in at.peer.admin.list_consumer_groups().result(30).valid]
     assert group not in found
@@ -151,7 +156,7 @@ def reassigned(at: ClientScenario) -> None:
     target = [({1, 2, 3} - set(replicas)).pop(), leader]
     at.client.call("reassign", topic=topic, partition=0, replicas=target)
     moved = [target, sorted(target)]
-    eventually(lambda: _where(at, topic) == moved, f"{topic} is on {target}")
+    wait_until(lambda: _where(at, topic) == moved, f"{topic} is on {target}", timeout_s=WAIT_S)
     refused(39, lambda: at.client.call("reassign", topic=topic, partition=0, replicas=[1, 1]))
     ((*found,),) = at.client.read(topic, 0, (0, 20))
     assert len(found) == 20

@@ -5,7 +5,8 @@ from collections.abc import Iterator
 from tests.clients.driver import Member
 from tests.clients.scenarios import FaultScenario
 from tests.clients.scenarios.groups import PARTITIONS, fill, read_by, shares
-from tests.clients.stage import ClientScenario, eventually
+from tests.clients.stage import WAIT_S, ClientScenario
+from tests.support.waiting import wait_until
 
 COUNT = 600
 PAUSE_MS = 5
@@ -14,12 +15,12 @@ PAUSE_MS = 5
 def leader_dies(at: ClientScenario, victim: int) -> Iterator[None]:
     """Everything is acknowledged, and everything acknowledged is read, once and in order."""
     topic = at.topic(3)
-    eventually(lambda: victim in at.leaders(topic).values(), f"node {victim} leads a partition of {topic}")
+    wait_until(lambda: victim in at.leaders(topic).values(), f"node {victim} leads a partition of {topic}", timeout_s=WAIT_S)
     yield
     reads = [at.client.start_reading(topic, partition, [(0, COUNT // 3)]) for partition in range(3)]
     flow = at.client.start("flow", topic=topic, partitions=3, count=COUNT, pause_ms=PAUSE_MS)
     reference = at.reference()
-    eventually(lambda: reference.ends(topic, 0)[1] >= 10, "records arrive")
+    wait_until(lambda: reference.ends(topic, 0)[1] >= 10, "records arrive", timeout_s=WAIT_S)
     yield
     places = flow.result(120)
     assert all(offset >= 0 for _, offset in places), f"{sum(offset < 0 for _, offset in places)} records got no acknowledgment"
@@ -41,19 +42,19 @@ def coordinator_dies(at: ClientScenario, victim: int) -> Iterator[None]:
     topic, group = at.topic(PARTITIONS, retention_ms="-1"), at.group_on(victim)
     yield
     members = [at.join(name, group, topic) for name in ("a", "b")]
-    eventually(lambda: shares(topic, members), "two members share")
+    wait_until(lambda: shares(topic, members), "two members share", timeout_s=WAIT_S)
     fill(at, topic, 20)
-    eventually(lambda: len(read_by(members, {})) == 20 * PARTITIONS, "all records are read")
+    wait_until(lambda: len(read_by(members, {})) == 20 * PARTITIONS, "all records are read", timeout_s=WAIT_S)
     for member in members:
         at.client.call("commit", member=member.name, metadata="")
     seen = {member.name: len(member.records) for member in members}
     yield
     fill(at, topic, 20, start=20)
     new = {(partition, offset) for partition in range(PARTITIONS) for offset in range(20, 40)}
-    eventually(lambda: new <= read_by(members, seen), "all new records are read")
+    wait_until(lambda: new <= read_by(members, seen), "all new records are read", timeout_s=WAIT_S)
     assert read_by(members, seen) == new, "offsets were reset: what had been committed was read again"
-    eventually(lambda: shares(topic, members), "two members share")
-    eventually(lambda: _committed(at, members, group, topic) == {40}, "all is committed")
+    wait_until(lambda: shares(topic, members), "two members share", timeout_s=WAIT_S)
+    wait_until(lambda: _committed(at, members, group, topic) == {40}, "all is committed", timeout_s=WAIT_S)
 
 
 def _committed(at: ClientScenario, members: list[Member], group: str, topic: str) -> set[int]:

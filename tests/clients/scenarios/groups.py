@@ -6,7 +6,8 @@ from typing import Any
 from tests.clients.driver import Member
 from tests.clients.scenarios import Scenario
 from tests.clients.scenarios.records import numbered
-from tests.clients.stage import ClientScenario, eventually
+from tests.clients.stage import WAIT_S, ClientScenario
+from tests.support.waiting import wait_until
 
 PARTITIONS = 6
 Assignor = tuple[str, str | None]  # protocol and assignor
@@ -28,13 +29,13 @@ def resume(protocol: str, at: ClientScenario) -> None:
     topic, group = at.topic(retention_ms="-1"), at.name("g")
     at.client.produce(topic, numbered(30), acks="all")
     first = at.join("a", group, topic, protocol=protocol)
-    eventually(lambda: len(first.records) == 30, "30 records are read")
+    wait_until(lambda: len(first.records) == 30, "30 records are read", timeout_s=WAIT_S)
     at.client.call("commit", member=first.name, metadata="so far")
     assert at.group_ends(group, topic) == {0: (30, "so far")}
     at.leave(first)
     at.client.produce(topic, numbered(5, start=30), acks="all")
     second = at.join("b", group, topic, protocol=protocol)
-    eventually(lambda: len(second.records) == 5, "5 records are read")
+    wait_until(lambda: len(second.records) == 5, "5 records are read", timeout_s=WAIT_S)
     assert second.places == [(0, offset) for offset in range(30, 35)]
     assert not first.errors + second.errors, first.errors + second.errors
 
@@ -45,7 +46,7 @@ def not_committed(at: ClientScenario) -> None:
     at.client.produce(topic, numbered(10), acks="all")
     for turn in ("a", "b"):
         member = at.join(turn, group, topic)
-        eventually(lambda: len(member.records) == 10, "10 records are read")  # noqa: B023
+        wait_until(lambda: len(member.records) == 10, "10 records are read", timeout_s=WAIT_S)  # noqa: B023
         at.leave(member)
 
 
@@ -55,13 +56,13 @@ def rewinds(at: ClientScenario) -> None:
     at.client.produce(topic, numbered(20), acks="all")
     members = [at.join(f"m{index}", at.name(f"g{index}"), topic) for index in range(10)]
     for member in members:
-        eventually(lambda: len(member.records) == 20, f"{member.name} reads 20 records")  # noqa: B023
+        wait_until(lambda: len(member.records) == 20, f"{member.name} reads 20 records", timeout_s=WAIT_S)  # noqa: B023
         at.client.call("commit", member=member.name, metadata="")
     at.client.call("seek", member=members[0].name, topic=topic, partition=0, offset=5)
-    eventually(lambda: len(members[0].records) == 35, "15 records are read again")
+    wait_until(lambda: len(members[0].records) == 35, "15 records are read again", timeout_s=WAIT_S)
     at.client.produce(topic, numbered(1, start=20), acks="all")
     for member in members[1:]:
-        eventually(lambda: len(member.records) >= 21, f"{member.name} reads the new record")  # noqa: B023
+        wait_until(lambda: len(member.records) >= 21, f"{member.name} reads the new record", timeout_s=WAIT_S)  # noqa: B023
         assert member.places == [(0, offset) for offset in range(21)]
 
 
@@ -89,22 +90,22 @@ def rebalance(assignor: Assignor, at: ClientScenario) -> None:
     for turn in ("a", "b", "c"):
         before = {member.name: member.assigned for member in members}
         members.append(at.join(turn, group, topic, protocol=protocol, assignor=name))
-        eventually(lambda: shares(topic, members), f"{len(members)} members share {PARTITIONS} partitions")
+        wait_until(lambda: shares(topic, members), f"{len(members)} members share {PARTITIONS} partitions", timeout_s=WAIT_S)
         for member in members[:-1]:
             assert not sticky or member.assigned <= before[member.name], (
                 f"{member.name} got what it had not: {member.assignments}"
             )
-    eventually(lambda: len(read_by(members, {})) == 5 * PARTITIONS, "all records are read")
+    wait_until(lambda: len(read_by(members, {})) == 5 * PARTITIONS, "all records are read", timeout_s=WAIT_S)
     for member in members:
         at.client.call("commit", member=member.name, metadata="")
     seen = {member.name: len(member.records) for member in members}
     kept = members[0].assigned
     at.leave(members[2])
-    eventually(lambda: shares(topic, members[:2]), f"two members share {PARTITIONS} partitions")
+    wait_until(lambda: shares(topic, members[:2]), f"two members share {PARTITIONS} partitions", timeout_s=WAIT_S)
     assert not sticky or kept <= members[0].assigned, "a partition moved that need not"
     fill(at, topic, 5, start=5)
     new = {(partition, offset) for partition in range(PARTITIONS) for offset in range(5, 10)}
-    eventually(lambda: new <= read_by(members[:2], seen), "all new records are read")
+    wait_until(lambda: new <= read_by(members[:2], seen), "all new records are read", timeout_s=WAIT_S)
     assert not [error for member in members for error in member.errors]
 
 
@@ -112,9 +113,9 @@ def undisturbed(at: ClientScenario) -> None:
     """While a member joins with KIP-848, a partition that stays is never taken away."""
     topic, group = at.topic(PARTITIONS), at.name("g")
     first = at.join("a", group, topic, protocol="consumer")
-    eventually(lambda: shares(topic, [first]), "one member has all")
+    wait_until(lambda: shares(topic, [first]), "one member has all", timeout_s=WAIT_S)
     second = at.join("b", group, topic, protocol="consumer")
-    eventually(lambda: shares(topic, [first, second]), "two members share")
+    wait_until(lambda: shares(topic, [first, second]), "two members share", timeout_s=WAIT_S)
     kept = first.assigned
     assert all(kept <= assigned for assigned in first.assignments if assigned), first.assignments
 
@@ -125,11 +126,11 @@ def static_member(protocol: str, at: ClientScenario) -> None:
     how: dict[str, Any] = {"protocol": protocol, "session_ms": 20_000}
     first = at.join("a", group, topic, instance="one", **how)
     second = at.join("b", group, topic, instance="two", **how)
-    eventually(lambda: shares(topic, [first, second]), "two members share")
+    wait_until(lambda: shares(topic, [first, second]), "two members share", timeout_s=WAIT_S)
     had, told = second.assigned, len(first.assignments)
     at.leave(second)
     again = at.join("c", group, topic, instance="two", **how)
-    eventually(lambda: again.assigned == had, f"the static member has {sorted(had)} again")
+    wait_until(lambda: again.assigned == had, f"the static member has {sorted(had)} again", timeout_s=WAIT_S)
     assert len(first.assignments) == told, f"the other member was disturbed: {first.assignments}"
 
 
@@ -142,14 +143,14 @@ def member_dies(at: ClientScenario) -> None:
         fill(at, topic, 5)
         first = at.join("a", group, topic, **how)
         second = another.join(at.name("b"), group, [topic], **how)
-        eventually(lambda: shares(topic, [first, second]), "two members share")
-        eventually(lambda: len(read_by([first, second], {})) == 5 * PARTITIONS, "all is read")
+        wait_until(lambda: shares(topic, [first, second]), "two members share", timeout_s=WAIT_S)
+        wait_until(lambda: len(read_by([first, second], {})) == 5 * PARTITIONS, "all is read", timeout_s=WAIT_S)
     finally:
         another.kill()
     fill(at, topic, 5, start=5)
     every = {(partition, offset) for partition in range(PARTITIONS) for offset in range(10)}
-    eventually(lambda: shares(topic, [first]), "the member that lives has all")
-    eventually(lambda: every <= read_by([first], {}), "it reads all, as nothing was committed")
+    wait_until(lambda: shares(topic, [first]), "the member that lives has all", timeout_s=WAIT_S)
+    wait_until(lambda: every <= read_by([first], {}), "it reads all, as nothing was committed", timeout_s=WAIT_S)
 
 
 SCENARIOS = [

@@ -6,8 +6,9 @@ from collections.abc import Sequence
 from functools import partial
 
 from tests.clients.scenarios import Scenario
-from tests.clients.stage import ClientScenario, eventually, refused
+from tests.clients.stage import WAIT_S, ClientScenario, refused
 from tests.cluster.libraries import BEGINNING, END, Message
+from tests.support.waiting import wait_until
 
 CODECS = ("none", "gzip", "snappy", "lz4", "zstd")
 OLD_MS = 1_600_000_000_000
@@ -32,7 +33,9 @@ def comes_back(codec: str, at: ClientScenario) -> None:
     _same(own, "it read")
     _same(at.reference().consume(topic, 0, len(SENT)), "librdkafka read what it wrote as")
     # A client may leave a first batch of tiny records uncompressed.
-    eventually(lambda: at.stored_codecs(topic)[-1:] == [codec], f"the last batch is stored with the codec {codec}")
+    wait_until(
+        lambda: at.stored_codecs(topic)[-1:] == [codec], f"the last batch is stored with the codec {codec}", timeout_s=WAIT_S
+    )
 
 
 def _same(found: Sequence[tuple[int, Message]], who: str) -> None:
@@ -122,7 +125,9 @@ def deleted_records(at: ClientScenario) -> None:
     topic = at.topic(retention_ms="-1")
     at.client.produce(topic, numbered(10), acks="all")
     assert at.client.call("delete_records", topic=topic, partition=0, before=6) == 6
-    eventually(lambda: at.client.call("offset", topic=topic, partition=0, at="earliest") == 6, "the log starts at 6")
+    wait_until(
+        lambda: at.client.call("offset", topic=topic, partition=0, at="earliest") == 6, "the log starts at 6", timeout_s=WAIT_S
+    )
     ((*found,),) = at.client.read(topic, 0, (BEGINNING, 4))
     assert [offset for offset, _ in found] == [6, 7, 8, 9]
 

@@ -8,9 +8,10 @@ from typing import NamedTuple
 
 from tests.clients.scenarios import Scenario
 from tests.clients.scenarios.transactions import PARTITIONS, Transactor
-from tests.clients.stage import ClientScenario, eventually
+from tests.clients.stage import WAIT_S, ClientScenario
 from tests.cluster.group_settings import configure_group
 from tests.cluster.libraries import Message
+from tests.support.waiting import wait_until
 
 SECTION = "share group"
 SHORT_LOCK_MS = 4_000
@@ -34,7 +35,7 @@ class Worker:
 
     def take(self) -> list[Delivery]:
         """The next poll that is not empty."""
-        return eventually(self.poll, f"{self._name} gets records")
+        return wait_until(self.poll, f"{self._name} gets records", timeout_s=WAIT_S)
 
     def acknowledge(self, verdicts: Sequence[str]) -> list[int]:
         """One verdict for each record of the last poll. Returns the error codes."""

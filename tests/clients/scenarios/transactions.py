@@ -5,8 +5,9 @@ from collections.abc import Sequence
 
 from tests.clients.driver import wire_record
 from tests.clients.scenarios import Scenario
-from tests.clients.stage import ClientScenario, eventually
+from tests.clients.stage import WAIT_S, ClientScenario
 from tests.cluster.libraries import Message, Refused
+from tests.support.waiting import wait_until
 
 FENCED = (47, 90)  # INVALID_PRODUCER_EPOCH, PRODUCER_FENCED: which one depends on the version and on the request
 PARTITIONS = 2
@@ -46,10 +47,10 @@ def offsets(at: ClientScenario) -> None:
     topic, group = at.topic(PARTITIONS, retention_ms="-1"), at.name("g")
     producer = Transactor(at, "p", topic, at.name("id"))
     producer.transact(["a"], "commit", (group, topic, 0, 7))
-    eventually(lambda: at.group_ends(group, topic).get(0, (-1, ""))[0] == 7, "the offset is committed")
+    wait_until(lambda: at.group_ends(group, topic).get(0, (-1, ""))[0] == 7, "the offset is committed", timeout_s=WAIT_S)
     producer.transact(["b"], "abort", (group, topic, 0, 9))
     producer.transact(["c"], "commit", (group, topic, 1, 5))
-    eventually(lambda: at.group_ends(group, topic).get(1, (-1, ""))[0] == 5, "the last offset is committed")
+    wait_until(lambda: at.group_ends(group, topic).get(1, (-1, ""))[0] == 5, "the last offset is committed", timeout_s=WAIT_S)
     assert at.group_ends(group, topic)[0][0] == 7, "an aborted transaction has moved the group"
     assert committed(at, topic, 0, 2) == ["a", "c"]
 

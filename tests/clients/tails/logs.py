@@ -19,8 +19,9 @@ from quorumlog.testing import Cluster, MemoryObjects
 from quorumlog.wire.batches import CONTROL, TRANSACTIONAL, iterate_headers, read_header
 from quorumlog.wire.records import Compression, Record, build_batch
 from quorumlog.wire.records.rewriting import emptied
-from tests.clients.stage import WAIT_S, eventually
+from tests.clients.stage import WAIT_S
 from tests.cluster.raw import RawConnection, fetch, produce
+from tests.support.waiting import wait_until
 from tests.tiering.shop import QUICK, TIERED, wait_uploaded
 
 RESPONSES = 50  # in a row, without a record for the consumer
@@ -49,9 +50,11 @@ class Writer:
         self.log = Log(servers, topic)
         self.admin = stack.enter_context(Admin(servers, timeout_s=WAIT_S))
         self.admin.topics.create(topic, partitions=1, configs=configs)
-        leader = eventually(lambda: max(0, self.admin.topics.describe(topic).partitions[0].leader), f"{topic} has a leader")
+        leader = wait_until(
+            lambda: max(0, self.admin.topics.describe(topic).partitions[0].leader), f"{topic} has a leader", timeout_s=WAIT_S
+        )
         self.node = stack.enter_context(RawConnection(servers.split(",")[leader - 1]))
-        eventually(lambda: not fetch(self.node, topic, 0).error_code, f"node {leader} leads {topic}")
+        wait_until(lambda: not fetch(self.node, topic, 0).error_code, f"node {leader} leads {topic}", timeout_s=WAIT_S)
         self._producer_id = 1_000_000
 
     def write(
@@ -140,7 +143,7 @@ def _write_and_compact(writer: Writer, are_idempotent: list[bool]) -> None:
         time.sleep(0.2)
         return not read_header(fetch(writer.node, writer.log.topic, replaced[-1], min_bytes=0).records).record_count
 
-    eventually(is_compacted, "the log is compacted")
+    wait_until(is_compacted, "the log is compacted", timeout_s=WAIT_S)
 
 
 def emptied_markers(servers: str, stack: ExitStack) -> Steps:
@@ -159,7 +162,7 @@ def emptied_markers(servers: str, stack: ExitStack) -> Steps:
             writer.write(STANDS_FOR_MARKER)
         marker_offset = writer.log.end
         end(WAIT_S)
-        eventually(lambda: writer.note_end().end > marker_offset, "the transaction has ended")
+        wait_until(lambda: writer.note_end().end > marker_offset, "the transaction has ended", timeout_s=WAIT_S)
         return writer.log
 
     stack.enter_context(patch.object(PartitionMirror, "append_fetched", _emptying(PartitionMirror.append_fetched)))
@@ -222,8 +225,10 @@ def restored(_servers: str, stack: ExitStack) -> Steps:
         lost = [writer.write(b"lost" * 70) for _ in range(RESPONSES)]
         writer.keep(b"last" * 70)
         wait_uploaded(writer.admin, "restored")
-        eventually(
-            lambda: any("metadata/" in key and b"restored" in data for key, data in dict(bucket.objects).items()), "a backup"
+        wait_until(
+            lambda: any("metadata/" in key and b"restored" in data for key, data in dict(bucket.objects).items()),
+            "a backup",
+            timeout_s=WAIT_S,
         )
     for offset in lost:
         for key in [key for key in bucket.objects if f"/segments/{offset:020}" in key]:

@@ -15,7 +15,7 @@ from tests.clients.driver import CALL_TIMEOUT_S, Client, Member, NotSupported
 from tests.clients.matrix import Cell
 from tests.clients.peers import Kafka, Peer
 from tests.clients.run import Chosen, judged
-from tests.clients.stage import eventually
+from tests.support.waiting import wait_until
 
 from .logs import LOGS, ON_KAFKA, RESPONSES, WITH_TRANSACTIONS, Log, Steps, own_node
 from .relay import FetchRelay
@@ -120,6 +120,6 @@ def _wait(consumers: list[Consumer], log: Log) -> None:
         return [one for one in consumers if not (one.is_stuck or one.member.errors or one.has_read(log))]
 
     with suppress(AssertionError):
-        eventually(lambda: not behind(), "all have read the log", STEP_TIMEOUT_S)
+        wait_until(lambda: not behind(), "all have read the log", timeout_s=STEP_TIMEOUT_S)
     for one in behind():
         one.is_stuck = True

@@ -11,9 +11,10 @@ from quorumlog.admin.mirrors.comparing import find_divergence
 from quorumlog.admin.mirrors.plan import MirrorSpec, plan_mirror
 from quorumlog.testing import Cluster
 from quorumlog.wire.batches import iterate_headers, read_header
-from tests.clients.stage import WAIT_S, eventually
+from tests.clients.stage import WAIT_S
 from tests.clients.tails.logs import DEDUP, SAME_EVENT, Writer
 from tests.cluster.raw import RawConnection, fetch
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
 TIMES = 12  # librdkafka fails at the eleventh response without records
@@ -62,14 +63,14 @@ def test_the_position_of_librdkafka_reaches_the_end(writer, duplicates):
             assert consumer.poll(0.05) is None
             return consumer.position([partition])[0].offset == writer.log.end
 
-        eventually(is_at_end, "the position is the end offset")
+        wait_until(is_at_end, "the position is the end offset", timeout_s=WAIT_S)
 
 
 def test_a_follower_stores_the_empty_batch_and_returns_a_placeholder(cluster, writer):
     writer.write(b"duplicate", SAME_EVENT)
     topic = writer.log.topic
     with RawConnection(cluster.nodes[cluster.leader(topic) % 3].kafka) as follower:
-        shown = read_header(eventually(lambda: fetch(follower, topic, 3).records, "the follower has the batch"))
+        shown = read_header(wait_until(lambda: fetch(follower, topic, 3).records, "the follower has the batch", timeout_s=WAIT_S))
         stored = read_header(fetch(follower, topic, 3, min_bytes=0).records)
     assert [(one.is_control, one.record_count, one.next_offset) for one in (shown, stored)] == [(True, 1, 4), (False, 0, 4)]
 
@@ -83,12 +84,12 @@ def test_a_member_of_a_share_group_gets_only_the_records(cluster, writer):
         def polled():
             return [one.error() or one.value() for one in member.poll(0.05)]
 
-        assert eventually(polled, "the first record") == [b"first"]
+        assert wait_until(polled, "the first record", timeout_s=WAIT_S) == [b"first"]
         for _ in range(TIMES):
             writer.write(b"duplicate", SAME_EVENT)
             assert polled() == []
         writer.keep(b"last")
-        assert eventually(polled, "the last record") == [b"last"]
+        assert wait_until(polled, "the last record", timeout_s=WAIT_S) == [b"last"]
 
 
 def test_a_mirror_copies_and_compares_the_empty_batches(writer):
@@ -97,11 +98,15 @@ def test_a_mirror_copies_and_compares_the_empty_batches(writer):
     with Cluster(1) as copy, Admin(copy.bootstrap_servers) as admin, RawConnection(copy.bootstrap_servers) as node:
         control.create(admin, writer.admin, plan_mirror(admin, writer.admin, "copy", MirrorSpec(topics=(topic,))))
         for _ in range(2):
-            eventually(lambda: fetch(node, topic, 0).high_watermark == writer.log.end, "the mirror has copied everything")
+            wait_until(
+                lambda: fetch(node, topic, 0).high_watermark == writer.log.end,
+                "the mirror has copied everything",
+                timeout_s=WAIT_S,
+            )
             control.pause(admin, "copy")
             control.resume(admin, "copy")
             writer.write(b"duplicate", SAME_EVENT)
-        eventually(lambda: fetch(node, topic, 0).high_watermark == writer.log.end, "the mirror has continued")
+        wait_until(lambda: fetch(node, topic, 0).high_watermark == writer.log.end, "the mirror has continued", timeout_s=WAIT_S)
         assert checksums(node, topic) == checksums(writer.node, topic)
         control.pause(admin, "copy")
         writer.keep(b"later")  # from offset 3 on, only the source has a record

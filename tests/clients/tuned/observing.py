@@ -8,8 +8,9 @@ from quorumlog.wire.codes import ApiKey
 from quorumlog.wire.fetch import decode_fetch
 from quorumlog.wire.headers import read_request_header
 from tests.clients.relay import INT32, Relay
-from tests.clients.stage import ClientScenario, eventually
+from tests.clients.stage import WAIT_S, ClientScenario
 from tests.cluster.libraries import Message
+from tests.support.waiting import wait_until
 
 from .drawing import Tuning
 
@@ -67,10 +68,10 @@ def observe(tuning: Tuning, stage: ClientScenario, relay: CountingRelay) -> Obse
     messages = tuning.messages()
     sent = first + messages
     acknowledged = client.produce(topic, messages, settings=tuning.producer | {"client.id": name})
-    eventually(lambda: committed_count() >= len(sent), "all records are committed")
+    wait_until(lambda: committed_count() >= len(sent), "all records are committed", timeout_s=WAIT_S)
 
     member = client.tail(name, topic, relay.address, committed=tuning.read_committed, settings=tuning.consumer)
-    eventually(lambda: member.errors or len(member.records) >= len(sent), "all records are read")
+    wait_until(lambda: member.errors or len(member.records) >= len(sent), "all records are read", timeout_s=WAIT_S)
     counts = relay.counts[name].copy()
     time.sleep(IDLE_S)
     counts[IDLE] = relay.counts[name]["FETCH"] - counts["FETCH"]

@@ -7,6 +7,8 @@ from dataclasses import dataclass
 from email.message import Message
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
+from tests.support.waiting import wait_until
+
 LOOPBACK = "127.0.0.1"
 
 
@@ -14,14 +16,6 @@ def resolve(host):
     if host.endswith(".test"):
         return [LOOPBACK]
     raise socket.gaierror(host)
-
-
-def until(condition, timeout_s=60):
-    deadline = time.monotonic() + timeout_s
-    while not (found := condition()):
-        assert time.monotonic() < deadline, "the condition is not met in time"
-        time.sleep(0.02)
-    return found
 
 
 @dataclass
@@ -91,7 +85,7 @@ class Hook(ThreadingHTTPServer):
         return [one.body.decode() for one in self.requests]
 
     def wait_for(self, count):
-        until(lambda: len(self.requests) >= count)
+        wait_until(lambda: len(self.requests) >= count)
         return self.requests
 
     def __exit__(self, *_):

@@ -15,7 +15,8 @@ from quorumlog.admin.subscriptions import control, stored
 from quorumlog.admin.subscriptions.status import status_of
 from quorumlog.testing import LocalCluster
 from tests.gateway.push.processes import gateway, receiver, url_of
-from tests.gateway.push.receivers import Hook, until
+from tests.gateway.push.receivers import Hook
+from tests.support.waiting import wait_until
 
 TOPIC, KEYS, ROUNDS = "orders", 1_000, 18
 STALLED_S = 120
@@ -43,7 +44,7 @@ def main(records):
 
         def wait_for(count):
             while (before := len(set(arrived()))) < count:
-                until(lambda: time.sleep(0.2) or len(set(arrived())) > before, STALLED_S)
+                wait_until(lambda: time.sleep(0.2) or len(set(arrived())) > before, timeout_s=STALLED_S)
 
         for turn in range(ROUNDS):
             first, end = records * turn // ROUNDS, records * (turn + 1) // ROUNDS
@@ -62,7 +63,7 @@ def main(records):
                 victim.start()
             click.echo(f"{time.monotonic() - began:4.0f} s: killed a {kind}; {len(set(arrived())):,} have arrived")
         wait_for(records)
-        until(lambda: status_of(admin, stored.read_subscription(admin, "soak")).backlog == 0, STALLED_S)
+        wait_until(lambda: status_of(admin, stored.read_subscription(admin, "soak")).backlog == 0, timeout_s=STALLED_S)
         for one in gateways:
             one.check()
             assert "Traceback" not in (log := one.log.read_text()), log

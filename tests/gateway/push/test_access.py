@@ -18,7 +18,8 @@ from quorumlog.web.gateway.push import AllowList, Pusher, pusher
 from quorumlog.wire.client.conversation import OutgoingRequest
 from quorumlog.wire.codes import ApiKey
 from tests.cluster.listeners import cluster_with
-from tests.gateway.push.receivers import LOOPBACK, Hook, resolve, until
+from tests.gateway.push.receivers import LOOPBACK, Hook, resolve
+from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.slow, pytest.mark.process]
 
@@ -63,7 +64,7 @@ class Trial:
 
     def start_gateway(self):
         self.stack.enter_context(Pusher(self.pusher.servers, AllowList([LOOPBACK]), resolve=resolve, poll_s=0.1))
-        until(lambda: self.status().gateways)
+        wait_until(lambda: self.status().gateways)
 
     def write(self, value):
         producer = Producer({"bootstrap.servers": self.cluster.bootstrap_servers})
@@ -84,7 +85,7 @@ def test_a_request_that_outlasts_the_login_is_not_repeated(trial):
     trial.hook.respond = lambda _: threading.Event().wait(1.5 * SESSION_S) or 204
     trial.start_gateway()
     trial.write("one")
-    until(lambda: trial.status().backlog == 0)
+    wait_until(lambda: trial.status().backlog == 0)
     assert trial.hook.bodies() == ["one"]
 
 
@@ -101,9 +102,9 @@ def test_a_gateway_pushes_only_while_it_can_confirm_its_subscriptions(trial, mon
     monkeypatch.setattr(pusher, "CONFIRMED_S", 2)
     trial.start_gateway()
     trial.root.acls.delete([trial.listing])
-    until(lambda: not trial.status().gateways)
+    wait_until(lambda: not trial.status().gateways)
     trial.write("one")
-    assert "cannot read the subscriptions" in until(lambda: trial.status().last_failure).reason
+    assert "cannot read the subscriptions" in wait_until(lambda: trial.status().last_failure).reason
     assert (trial.status().backlog, trial.hook.requests) == (1, [])
     trial.root.acls.create([trial.listing])
     assert trial.hook.wait_for(1)[0].body == b"one"
@@ -115,7 +116,7 @@ def test_records_wait_while_the_owner_may_not_read_them(trial):
     control.resume(trial.root, trial.name)
     trial.root.acls.delete([trial.reading])
     assert (trial.status().state, trial.status().owner) == ("denied", f"User:{trial.name}")
-    until(lambda: not trial.status().gateways)
+    wait_until(lambda: not trial.status().gateways)
     trial.write("private")
     with pytest.raises(AdminError, match=f"its owner User:{trial.name} lacks READ on topic"):
         control.resume(trial.root, trial.name)

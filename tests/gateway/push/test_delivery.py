@@ -18,7 +18,8 @@ from quorumlog.node.handlers.shared import subscriptions
 from quorumlog.testing import Cluster
 from quorumlog.web.gateway.push import AllowList, Pusher, delivery, pusher
 from quorumlog.wire.errors import ClusterError, ErrorCode
-from tests.gateway.push.receivers import LOOPBACK, Hook, resolve, response, until
+from tests.gateway.push.receivers import LOOPBACK, Hook, resolve, response
+from tests.support.waiting import wait_until
 
 NUMBERS = itertools.count()
 
@@ -69,10 +70,10 @@ class Trial:
         return self.run("describe", "--output", "json")
 
     def wait_for(self, **wanted):
-        return until(lambda: (found := self.status()).items() >= wanted.items() and found)
+        return wait_until(lambda: (found := self.status()).items() >= wanted.items() and found)
 
     def failure(self):
-        return until(lambda: self.status()["last_failure"])["reason"]
+        return wait_until(lambda: self.status()["last_failure"])["reason"]
 
 
 @pytest.fixture
@@ -156,13 +157,13 @@ def test_after_a_rotation_both_secrets_sign_for_the_overlap(trial):
         return False
 
     second = trial.run("rotate", "--output", "json")["secret"]
-    until(lambda: is_signed_by(second))
+    wait_until(lambda: is_signed_by(second))
     assert is_signed_by(trial.secret)
     third = trial.run("rotate", "--overlap", "0s", "--output", "json")["secret"]
-    until(lambda: is_signed_by(third))
+    wait_until(lambda: is_signed_by(third))
     assert not is_signed_by(second)
     fourth = trial.run("rotate", "--output", "json")["secret"]
-    until(lambda: is_signed_by(fourth))
+    wait_until(lambda: is_signed_by(fourth))
     assert [is_signed_by(one) for one in (trial.secret, second, third)] == [False, False, True]
 
 
@@ -178,7 +179,7 @@ def test_the_authorization_header_reaches_only_its_receiver(trial, tmp_path):
         assert reason in (refusal := trial.run("alter", "--authorization-file", str(file), status=1))
         assert "hunter2" not in refusal
     trial.run("alter", "--no-authorization")
-    until(lambda: trial.write("more") or "authorization" not in hook.requests[-1].headers)
+    wait_until(lambda: trial.write("more") or "authorization" not in hook.requests[-1].headers)
 
 
 def test_a_creation_that_is_refused_leaves_no_subscription(trial):
@@ -249,7 +250,7 @@ def test_a_gateway_that_may_not_call_the_url_leaves_the_last_failure_to_the_othe
     trial.wait_for(gateways=1)
     elsewhere = AllowList([f"127.0.0.2:{hook.port}"])
     with Pusher(trial.cluster.bootstrap_servers, elsewhere, resolve=lambda host: lookups.append(host) or resolve(host)):
-        until(lambda: len(lookups) >= 2)
+        wait_until(lambda: len(lookups) >= 2)
     assert trial.status()["last_failure"] is None
 
 
@@ -303,7 +304,7 @@ def test_a_later_topic_of_the_same_name_is_pushed_only_after_resume(trial):
     trial.cluster.delete_topic(trial.name)
     trial.cluster.create_topic(trial.name, partitions=2)
     trial.write("of another owner")
-    until(lambda: "created again" in trial.failure())
+    wait_until(lambda: "created again" in trial.failure())
     assert not hook.requests
     trial.run("resume")
     assert hook.wait_for(1)[0].body == b"of another owner"
@@ -321,10 +322,10 @@ def test_after_a_growth_in_order_a_new_partition_waits_for_its_parent(trial):
     trial.producer = Producer({"bootstrap.servers": trial.cluster.bootstrap_servers})
     trial.write("child", partition=2)
     trial.write("other child", partition=3)
-    until(lambda: "other child" in hook.bodies())
+    wait_until(lambda: "other child" in hook.bodies())
     assert "child" not in hook.bodies()
     release.set()
-    until(lambda: "child" in hook.bodies())
+    wait_until(lambda: "child" in hook.bodies())
 
 
 @pytest.mark.slow
@@ -382,8 +383,8 @@ def test_open_requests_and_prefetched_records_move_to_the_next_leader(restarts):
         hook.wait_for(2)
         former = cluster.leader(trial.name, 0)
         (cluster.stop if restarts else admin.nodes.drain)(former)
-        until(lambda: cluster.leader(trial.name, 0) != former)
-        until(lambda: admin.shares.deliveries(trial.name)[0].in_flight)
+        wait_until(lambda: cluster.leader(trial.name, 0) != former)
+        wait_until(lambda: admin.shares.deliveries(trial.name)[0].in_flight)
         release.set()
         trial.wait_for(backlog=0, last_failure=None)
         assert sorted(hook.bodies()) == list("abc")

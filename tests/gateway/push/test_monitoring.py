@@ -13,7 +13,8 @@ from quorumlog.local.layout import ReservedPorts
 from quorumlog.testing import Cluster, LocalCluster
 from quorumlog.web.gateway.push import AllowList, Pusher, outages
 from tests.gateway.push import processes
-from tests.gateway.push.receivers import LOOPBACK, Hook, resolve, until
+from tests.gateway.push.receivers import LOOPBACK, Hook, resolve
+from tests.support.waiting import wait_until
 
 
 @pytest.mark.slow
@@ -24,7 +25,7 @@ def test_a_dead_receiver_is_visible_until_it_is_back(monkeypatch):
     with LocalCluster(nodes=1) as cluster, Admin(cluster.bootstrap_servers) as admin, Hook(lambda _: 500, listens=False) as hook:
 
         def expect(state, *warnings):
-            until(lambda: check_health(admin).warnings == [f"subscription s: {one}" for one in warnings])
+            wait_until(lambda: check_health(admin).warnings == [f"subscription s: {one}" for one in warnings])
             assert check_health(admin).healthy
             with urlopen(f"{cluster.schema_registry_url}/metrics", timeout=30) as response:
                 assert f'quorumlog_subscription_state{{group="s",state="{state}"}} 1' in response.read().decode()
@@ -47,13 +48,13 @@ def test_a_dead_receiver_is_visible_until_it_is_back(monkeypatch):
             expect("failing", "the receiver accepts no requests")
             hook.respond = lambda _: 204
             expect("running")
-            until(lambda: value("lag_seconds_count") == 2)
+            wait_until(lambda: value("lag_seconds_count") == 2)
             assert [value("attempts_total", outcome=one) for one in ("2xx", "4xx", "5xx")] == [2, 0, len(hook.requests) - 2]
             assert value("attempts_total", outcome="unreachable") > 0
             assert (value("lag_seconds_count"), value("response_seconds_count")) == (2, len(hook.requests))
             control.pause(admin, "s")
             expect("paused")
-            until(lambda: not any(one.labels for metric in gateway.metrics.registry.collect() for one in metric.samples))
+            wait_until(lambda: not any(one.labels for metric in gateway.metrics.registry.collect() for one in metric.samples))
 
 
 @pytest.mark.slow
@@ -63,6 +64,6 @@ def test_the_command_serves_the_metrics(tmp_path):
         stack.callback((ports := ReservedPorts(1)).release)
         address = f"{LOOPBACK}:{ports.base_port}"
         with processes.gateway(cluster.bootstrap_servers, [hook], tmp_path / "log", "--metrics", address) as gateway:
-            until(lambda: gateway.check() or "is at" in gateway.log.read_text())
+            wait_until(lambda: gateway.check() or "is at" in gateway.log.read_text())
             with urlopen(f"http://{address}/metrics", timeout=30) as response:
                 assert b"quorumlog_push_confirmed_timestamp_seconds" in response.read()

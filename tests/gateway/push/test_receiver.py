@@ -14,7 +14,8 @@ from quorumlog.web.gateway.push import receiver
 from quorumlog.web.gateway.push.allow import AllowList
 from quorumlog.web.gateway.push.message import PushMessage
 from quorumlog.web.gateway.push.receiver import NoResponse, ReceiverClient, ReceiverUnreachable
-from tests.gateway.push.receivers import LOOPBACK, Hook, resolve, response, until
+from tests.gateway.push.receivers import LOOPBACK, Hook, resolve, response
+from tests.support.waiting import async_wait_until
 
 
 def post(url, *, times=1, allowed=LOOPBACK, resolver=resolve, timeout_s=30):
@@ -82,7 +83,7 @@ def test_a_response_on_an_idle_connection_is_not_that_of_the_next_record():
         await target.post(PushMessage([], b"first"), 30)
         (line,) = target._idle
         is_idle.set()
-        await asyncio.to_thread(until, lambda: not line.is_quiet)
+        await async_wait_until(lambda: not line.is_quiet)
         return await target.post(PushMessage([], b"second"), 30)
 
     with Hook(respond) as hook:
@@ -101,7 +102,7 @@ def test_probes_and_idle_connections_are_closed(monkeypatch):
     async def steps(target):
         await target.probe()
         await asyncio.gather(*(target.post(PushMessage([], b"x"), 30) for _ in range(3)))
-        await asyncio.to_thread(until, lambda: len(ended) == hook.connections)
+        await async_wait_until(lambda: len(ended) == hook.connections)
 
     ended = []
     with Hook() as hook:

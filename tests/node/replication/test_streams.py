@@ -42,6 +42,7 @@ from tests.node.handlers.test_cold_reads import SlowWorker
 from tests.partitions.appending import inspect_and_append
 from tests.partitions.stage import send
 from tests.sim.peers import SimNetwork
+from tests.support.waiting import async_wait_until
 
 TOPIC_ID = UUID(int=7)
 TP = TopicPartition("orders", 0)
@@ -146,11 +147,7 @@ class ReplicaStreamHarness:
         return await peers.connect(LEADER, SERVICE, 1.0)
 
     async def until(self, condition: Callable[[], bool]) -> None:
-        for _ in range(2500):
-            if condition():
-                return
-            await asyncio.sleep(0.002)
-        raise TimeoutError("not within 5 s")
+        await async_wait_until(condition, timeout_s=5, pause_s=0.002)
 
 
 def play(script: Callable[[ReplicaStreamHarness], Awaitable[None]], **settings: Any) -> None:

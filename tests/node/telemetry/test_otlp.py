@@ -39,7 +39,8 @@ from quorumlog.node.telemetry.metrics import read_metrics
 from quorumlog.node.telemetry.otlp import LINE_INTERVAL_S, MetricsExport, Seldom, metrics_data
 from quorumlog.node.telemetry.telemetry import collector_of
 from quorumlog.testing import LocalCluster
-from tests.cluster.raw import RawConnection, bugs_in, create, eventually, produce_values, to_leader
+from tests.cluster.raw import RawConnection, bugs_in, create, produce_values, to_leader
+from tests.support.waiting import wait_until
 
 
 class Collector(MetricsServiceServicer, TraceServiceServicer):
@@ -95,8 +96,8 @@ def test_nodes_send_metrics_and_traces(collector: tuple[Collector, str], monkeyp
         create(cluster, "orders")
         with to_leader(cluster, "orders") as leader:
             produce_values(leader, "orders", b"value")
-        eventually(lambda: len(service.spans) >= 5)
-        eventually(lambda: service.from_node)
+        wait_until(lambda: len(service.spans) >= 5)
+        wait_until(lambda: service.from_node)
         subscribe_to_clients(cluster)
         connect_until(cluster, lambda: service.from_clients)
         assert not bugs_in(cluster)
@@ -120,7 +121,7 @@ def test_nodes_send_metrics_and_traces(collector: tuple[Collector, str], monkeyp
 def connect_until(cluster: LocalCluster, condition: Callable[[], object]) -> None:
     """A client that sends nothing but its metrics. It ends before the cluster, because it tries to push once more."""
     client = Producer({"bootstrap.servers": cluster.bootstrap_servers, "client.id": "shop-7"})
-    eventually(lambda: client.poll(0.1) or condition())
+    wait_until(lambda: client.poll(0.1) or condition())
 
 
 def subscribe_to_clients(cluster: LocalCluster) -> None:
@@ -133,7 +134,7 @@ def subscribe_to_clients(cluster: LocalCluster) -> None:
         assert changed.responses[0].error_code == 0, changed.responses[0].error_message
     for one in cluster.nodes:
         with RawConnection(one.kafka) as node:
-            eventually(lambda node=node: node.ask("describe_configs", 4, resources=[resource]).results[0].configs)  # type: ignore[misc]
+            wait_until(lambda node=node: node.ask("describe_configs", 4, resources=[resource]).results[0].configs)  # type: ignore[misc]
 
 
 def metrics_in(request: ExportMetricsServiceRequest) -> list[Metric]:

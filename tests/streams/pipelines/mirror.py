@@ -9,13 +9,13 @@ from confluent_kafka import OFFSET_STORED, Consumer, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, ConfigResource
 
 from tests.clients.peers import Quorumlog
-from tests.clients.stage import eventually
 from tests.cluster.leaders import leaders_of
 from tests.streams.engines import Instance, Workspace
 from tests.streams.pipelines.pipeline import GROUP, PARTITIONS, STANDSTILL_S, Pipeline, committed
 from tests.streams.pipelines.rows import customer_of, text_of
 from tests.streams.pipelines.workers import WORKER, free_port, java_command
 from tests.support.events import create_topic
+from tests.support.waiting import wait_until
 
 TOPIC, COPY = "rows", "old.rows"
 SETTING, VALUE = "retention.ms", "123456789"
@@ -87,10 +87,10 @@ def _check_group(*, source: str, target: str) -> list[str]:
         consumer.commit(offsets=[TopicPartition(TOPIC, one, end - UNREAD) for one, end in ends.items()], asynchronous=False)
     with closing(Consumer({"bootstrap.servers": target, "group.id": GROUP})) as consumer:
         copies = [TopicPartition(COPY, one) for one in ends]
-        eventually(
+        wait_until(
             lambda: all(one.offset >= 0 for one in consumer.committed(copies, STANDSTILL_S)),
             "the target has the offsets of the group",
-            STANDSTILL_S,
+            timeout_s=STANDSTILL_S,
         )
     unread = Counter(partition for partition, _ in committed(target, COPY, OFFSET_STORED))
     return [f"the group skips {UNREAD - unread[one]} records of {COPY}-{one}" for one in ends if unread[one] < UNREAD]

@@ -2,7 +2,6 @@
 
 import asyncio
 import re
-import time
 from collections.abc import Awaitable, Callable
 from contextlib import closing
 from dataclasses import dataclass
@@ -16,6 +15,7 @@ from confluent_kafka.admin import AdminClient
 
 from quorumlog.testing import Cluster
 from tests.clients.tools import java_command
+from tests.support.waiting import wait_until
 
 TOPIC, GROUP, TRANSACTION = "orders", "billing", "billing-1"
 TIMEOUT_S = 30
@@ -59,12 +59,6 @@ def prepare(at: PreparedCluster) -> None:
         consumer.commit(offsets=[confluent.TopicPartition(TOPIC, 0, 0)], asynchronous=False)
 
 
-def until(is_done: Callable[[], object]) -> None:
-    deadline = time.monotonic() + TIMEOUT_S
-    while not is_done():
-        assert time.monotonic() < deadline, f"neither a result nor an error within {TIMEOUT_S} s"
-
-
 @of("confluent-kafka")
 def produce(at: PreparedCluster) -> None:
     errors: list[Any] = []
@@ -97,7 +91,7 @@ def _consume(at: PreparedCluster, **settings: object) -> None:
     common = at.settings(group_id="new", auto_offset_reset="earliest", enable_auto_commit=False, **settings)
     with confluent.Consumer(common) as consumer:
         consumer.subscribe([TOPIC])
-        until(has_received)
+        wait_until(has_received, timeout_s=TIMEOUT_S, pause_s=0)
         consumer.commit(asynchronous=False)
 
 
@@ -179,7 +173,7 @@ def py_produce(at: PreparedCluster) -> None:
 @of("kafka-python")
 def py_consume(at: PreparedCluster) -> None:
     with closing(kafka.KafkaConsumer(TOPIC, bootstrap_servers=at.servers, **MEMBER)) as consumer:
-        until(lambda: consumer.poll(1000))
+        wait_until(lambda: consumer.poll(1000), timeout_s=TIMEOUT_S, pause_s=0)
         consumer.commit(timeout_ms=TIMEOUT_S * 1000)
 
 
@@ -188,10 +182,10 @@ def py_change_leader(at: PreparedCluster) -> None:
     """A consumer validates its position when the leader's epoch has changed."""
     with closing(kafka.KafkaConsumer(bootstrap_servers=at.servers, auto_offset_reset="earliest")) as consumer:
         consumer.assign([kafka.TopicPartition(TOPIC, 0)])
-        until(lambda: consumer.poll(100))
+        wait_until(lambda: consumer.poll(100), timeout_s=TIMEOUT_S, pause_s=0)
         at.cluster.move(TOPIC, to=at.cluster.leader(TOPIC) % 3 + 1)
         produce.run(at)
-        until(lambda: consumer.poll(100))
+        wait_until(lambda: consumer.poll(100), timeout_s=TIMEOUT_S, pause_s=0)
 
 
 def py_admin(request: Callable[[Any], object]) -> Call:

@@ -9,7 +9,8 @@ from dataclasses import dataclass
 from functools import partial
 
 from quorumlog.wire.errors import ErrorCode
-from tests.cluster.raw import ALL, RawConnection, batch, eventually
+from tests.cluster.raw import ALL, RawConnection, batch
+from tests.support.waiting import wait_until
 from tools.bench.crew import BehindError, WorkersGate
 from tools.bench.load.phase import LATE_MAX_S, Phase
 
@@ -93,4 +94,6 @@ def _partitions_by_leader(node: RawConnection, topic: str) -> dict[str, list[int
 
 def _new_producer_id(node: RawConnection) -> int:
     ask = partial(node.ask, "init_producer_id", 1, transactional_id=None, transaction_timeout_ms=60_000)
-    return int(eventually(lambda: response if (response := ask()).error_code == ErrorCode.none else None).producer_id)
+    return int(
+        wait_until(lambda: response if (response := ask()).error_code == ErrorCode.none else None, pause_s=0.02).producer_id
+    )

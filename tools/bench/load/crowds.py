@@ -9,7 +9,8 @@ from typing import Any
 from quorumlog.wire.errors import ErrorCode
 from quorumlog.wire.records.compression import Compression
 from quorumlog.wire.records.record import Record, build_batch
-from tests.cluster.raw import RawConnection, eventually, fetch_body, framed, produce, produce_values, request_frame
+from tests.cluster.raw import RawConnection, fetch_body, framed, produce, produce_values, request_frame
+from tests.support.waiting import wait_until
 
 TIMEOUT_S = 240
 SETTLE_S = 1.0  # for work that follows the last response
@@ -29,8 +30,8 @@ class Crowd:
         self._size = size
         self.small_topics = self.create("small", self.count(100), SMALL)
         self.wide_topics = self.create("wide", self.count(40), WIDE)
-        eventually(lambda: not admin.ask("find_coordinator", 2, key="any").error_code, TIMEOUT_S)
-        eventually(lambda: not admin.ask("list_groups", 4).error_code, TIMEOUT_S)
+        wait_until(lambda: not admin.ask("find_coordinator", 2, key="any").error_code, timeout_s=TIMEOUT_S, pause_s=0.02)
+        wait_until(lambda: not admin.ask("list_groups", 4).error_code, timeout_s=TIMEOUT_S, pause_s=0.02)
 
     def count(self, full: int) -> int:
         return max(2, round(full * self._size))
@@ -84,7 +85,11 @@ def share_group(crowd: Crowd) -> None:
     with crowd.clients(200) as clients, crowd.measured():
         group = {"group_id": "share", "member_epoch": 0, "subscribed_topic_names": crowd.small_topics}
         _send_as_members(clients, "share_group_heartbeat", group)
-        eventually(lambda: crowd.admin.ask("list_groups", 5, states_filter=["Empty"], types_filter=["share"]).groups, TIMEOUT_S)
+        wait_until(
+            lambda: crowd.admin.ask("list_groups", 5, states_filter=["Empty"], types_filter=["share"]).groups,
+            timeout_s=TIMEOUT_S,
+            pause_s=0.02,
+        )
 
 
 def classic_group(crowd: Crowd) -> None:

@@ -8,7 +8,8 @@ import os
 from pathlib import Path
 from time import monotonic
 
-from tests.cluster.raw import RawConnection, eventually
+from tests.cluster.raw import RawConnection
+from tests.support.waiting import wait_until
 from tools.bench.contestants import Cluster, Contestant
 from tools.bench.crew import run_clients
 from tools.bench.figures import BYTES, PER_S, Figure, S
@@ -96,7 +97,7 @@ def measure_partitions(cluster: Cluster, bench: Bench) -> list[Figure]:
 
 def _more_metadata(cluster: Cluster, before: int) -> int:
     """The node that is asked may hear of the topic a little later than the one that made it."""
-    return eventually(lambda: metadata_bytes(cluster) - before or None)
+    return wait_until(lambda: metadata_bytes(cluster) - before or None, pause_s=0.02)
 
 
 def metadata_bytes(cluster: Cluster) -> int:
