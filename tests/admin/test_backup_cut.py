@@ -19,9 +19,7 @@ from quorumlog.admin.backup.cut import Ambiguous, ProducerTrace, Sample, StateCh
 from quorumlog.admin.backup.history import History, TopicState
 from quorumlog.admin.records.block import Block
 from quorumlog.testing import Cluster
-from tests.admin.test_backup_state import send
-from tests.admin.test_restore import ask, values
-from tests.cli.test_backup_files import write
+from tests.admin.backing_up import ask, send, values, write
 from tests.support.waiting import wait_until
 
 SHARD, OUTPUT = TopicPartition("__transaction_state", 0), TopicPartition("output", 0)

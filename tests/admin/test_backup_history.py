@@ -1,6 +1,5 @@
 """A backup follows only its source, keeps generations, and is restored without write access."""
 
-import json
 import shutil
 from unittest import mock
 
@@ -16,13 +15,11 @@ from quorumlog.cli.main import quorumlog as command
 from quorumlog.host.objects import ObjectStoreError
 from quorumlog.registry.state import SKIPPED_IDS
 from quorumlog.testing import Cluster
-from tests.admin.test_backup_state import send
-from tests.admin.test_restore import ask, registry, values
+from tests.admin.backing_up import SETTINGS, ask, contents, listed, registry, send, values
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
 
-SETTINGS = {"cluster_id": "prod", "authorization": "acl", "super_users": "User:ANONYMOUS"}
 ORDERS = TopicPartition("orders", 0)
 
 
@@ -39,17 +36,6 @@ def admin(cluster):
         send(cluster, cluster.create_topic("orders", partitions=1), *"abc")
         client.groups.commit("billing", {ORDERS: 2})
         yield client
-
-
-def contents(directory):
-    return {path: path.read_bytes() for path in directory.rglob("*") if path.is_file()}
-
-
-def listed(directory):
-    return [
-        row["number"]
-        for row in json.loads(CliRunner().invoke(command, ["backup", "list", str(directory), "--output", "json"]).stdout)
-    ]
 
 
 def test_another_cluster_with_the_same_id_changes_nothing(cluster, admin, tmp_path):

@@ -24,9 +24,7 @@ from quorumlog.admin.backup.verify import check
 from quorumlog.admin.topics import LATEST
 from quorumlog.cli.main import quorumlog as command
 from quorumlog.testing import Cluster
-from tests.admin.test_backup_history import SETTINGS, contents, listed
-from tests.admin.test_backup_state import send
-from tests.admin.test_restore import ask, values
+from tests.admin.backing_up import SETTINGS, ask, contents, listed, send, values
 
 PRICES = TopicPartition("prices", 0)
 

@@ -5,7 +5,6 @@ import time
 from collections.abc import Iterator
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import Any
 from unittest import mock
 
 import pytest
@@ -27,7 +26,7 @@ from quorumlog.admin.subscriptions.stored import read_secrets, read_subscription
 from quorumlog.metadata.features.all_state_kinds import state_kinds
 from quorumlog.metadata.features.state_kind import CopyMethod, CopyOutcome
 from quorumlog.testing import Cluster
-from tests.admin.test_restore import ask, values
+from tests.admin.backing_up import ask, send, values
 from tests.support.waiting import wait_until
 
 
@@ -41,14 +40,6 @@ def cluster() -> Iterator[Cluster]:
 def admin(cluster: Cluster) -> Iterator[Admin]:
     with Admin(cluster.bootstrap_servers) as client:
         yield client
-
-
-def send(cluster: Cluster, topic: str, *texts: str | None, **fields: Any) -> None:
-    """The first character of a value is its key."""
-    producer = Producer({"bootstrap.servers": cluster.bootstrap_servers, "log_level": 0})
-    for text in texts:
-        producer.produce(topic, text, text and text[0], 0, **fields)
-    assert producer.flush(60) == 0
 
 
 def test_each_declaration_has_a_step_or_a_finder() -> None:

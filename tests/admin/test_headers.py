@@ -8,13 +8,9 @@ from kafka import KafkaProducer
 
 from quorumlog.admin.records.headers import UnreadableHeaders, headers_of
 from quorumlog.testing import Cluster
+from tests.admin.latin1 import Latin1
 
 SOUND = 100  # after so many calls, Python has optimised the code
-
-
-class Latin1(str):
-    def encode(self, *_):
-        return super().encode("latin-1")
 
 
 def test_the_error_names_the_record_also_after_many_sound_ones():

@@ -9,7 +9,7 @@ from quorumlog.admin.errors import Refused
 from quorumlog.admin.features import Direction
 from quorumlog.testing import Cluster
 from tests.cli.queueing import send
-from tests.cli.test_share_groups import run
+from tests.cli.share_group import run
 
 pytestmark = pytest.mark.slow
 WINDOW, BY_CONTENT = "quorumlog.dedup.window.ms", "quorumlog.dedup.by.content"

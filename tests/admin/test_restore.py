@@ -8,10 +8,8 @@ from contextlib import closing
 from pathlib import Path
 from typing import Any
 from unittest import mock
-from urllib.request import Request, urlopen
 
 import pytest
-from click.testing import CliRunner, Result
 from confluent_kafka import Consumer, Producer, TopicPartition
 
 from quorumlog.admin import Admin
@@ -20,18 +18,12 @@ from quorumlog.admin.backup.restore import Restoration
 from quorumlog.admin.records import targets
 from quorumlog.admin.records.block import Block
 from quorumlog.admin.records.writing import TopicWriting
-from quorumlog.cli.main import quorumlog as command
 from quorumlog.testing import Cluster
+from tests.admin.backing_up import ask, registry, values
 
 pytestmark = pytest.mark.slow
 
 MONTH_AGO_MS = round(1000 * time.time()) - 30 * 86_400_000
-
-
-def ask(cluster: Cluster, line: str, status: int = 0) -> Result:
-    done = CliRunner().invoke(command, [*line.split(), "--bootstrap-server", cluster.bootstrap_servers])
-    assert done.exit_code == status, (done.output, done.exception)
-    return done
 
 
 def settings(cluster: Cluster, resource: str) -> dict[str, str]:
@@ -46,18 +38,8 @@ def send(cluster: Cluster, topic: str, *ids: str, **fields: Any) -> None:
     assert producer.flush(60) == 0
 
 
-def values(cluster: Cluster, topic: str) -> str:
-    return b"".join(record.value or b"" for record in cluster.records(topic)).decode()
-
-
 def member(cluster: Cluster) -> "closing[Consumer]":
     return closing(Consumer({"bootstrap.servers": cluster.bootstrap_servers, "group.id": "billing", "log_level": 0}))
-
-
-def registry(cluster: Cluster, path: str, body: Any = None) -> Any:
-    url, data = cluster.schema_registry_url.split(",")[0] + path, body and json.dumps(body).encode()
-    with urlopen(Request(url, data, {"content-type": "application/json"}), timeout=60) as response:
-        return json.load(response)
 
 
 @pytest.fixture(scope="module")

@@ -8,6 +8,8 @@ from confluent_kafka import Producer
 
 from quorumlog.cli.main import quorumlog
 
+pytest.register_assert_rewrite("tests.cli.portable_scenarios")
+
 Run = Callable[..., Result]
 
 

@@ -4,7 +4,7 @@ from contextlib import closing
 
 from confluent_kafka import Producer, ShareConsumer
 
-from tests.cli.test_share_groups import receive
+from tests.cli.share_group import receive
 
 
 def send(cluster, topic, *values, **fields):

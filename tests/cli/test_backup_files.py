@@ -12,9 +12,10 @@ from hypothesis import strategies as st
 from quorumlog.admin import AdminError
 from quorumlog.admin.backup import files
 from quorumlog.admin.backup.blocks import encode, read_block, summaries
-from quorumlog.admin.backup.catalogue import Backup, Catalogue, PartitionCopy, TopicCopy, locked
+from quorumlog.admin.backup.catalogue import Catalogue, locked
 from quorumlog.admin.backup.verify import check
 from quorumlog.admin.records.block import Block
+from tests.admin.backing_up import write
 from tests.cli.conftest import Run
 
 content = st.none() | st.binary(max_size=9)
@@ -35,16 +36,6 @@ def block_of(records: list[tuple[Any, ...]], start: int = 0) -> Block:
 
 def rows_of(block: Block) -> list[tuple[Any, ...]]:
     return list(zip(block.offsets, block.times_ms, block.keys, block.values, block.headers, strict=True))
-
-
-def write(root: Path, blocks: list[Block]) -> TopicCopy:
-    catalogue, topic = Catalogue(root), TopicCopy("orders", "id", partitions={0: PartitionCopy()})
-    writer = files.TopicWriter(catalogue, topic)
-    for block in blocks:
-        writer.append(block)
-    writer.save()
-    catalogue.save(Backup("cluster", ["orders"], finished_ms=1))
-    return topic
 
 
 @given(st.lists(st.lists(record, min_size=1, max_size=6), min_size=1, max_size=4), st.data())

@@ -15,11 +15,9 @@ from quorumlog.admin.configs import Kind, Resource
 from quorumlog.admin.topics import LATEST
 from quorumlog.node.features.delays import reports as waiting_records
 from quorumlog.testing import Cluster, LocalCluster
+from tests.cli.delayed_records import ENABLED, HOUR, send
 from tests.cluster.raw import bugs_in
 from tests.support.waiting import wait_until
-
-ENABLED = {"quorumlog.delay.enable": "true"}
-HOUR = "3600000"
 
 
 @pytest.fixture(scope="module")
@@ -37,16 +35,6 @@ def admin(cluster):
 @pytest.fixture
 def delays(run, cluster):
     return lambda *words: run("delays", *words, "--bootstrap-server", cluster.bootstrap_servers, "--output", "json")
-
-
-def send(cluster, topic, *records, producer=None):
-    """Each record is a value and its headers. Returns the errors."""
-    errors = []
-    producer = producer if producer is not None else Producer({"bootstrap.servers": cluster.bootstrap_servers, "log_level": 2})
-    for value, headers in records:
-        producer.produce(topic, value, value, headers=headers, on_delivery=lambda error, _: error and errors.append(error))
-    assert producer.flush(30) == 0
-    return errors
 
 
 def values(cluster, topic):

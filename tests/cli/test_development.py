@@ -18,7 +18,7 @@ from quorumlog.local.cluster import LocalProcesses
 from quorumlog.local.development import development_directory
 from quorumlog.local.layout import ReservedPorts, is_free, read_layout
 from quorumlog.testing import Cluster
-from tests.cli.test_local import FAKE_NODE, node_processes
+from tests.cli.local_nodes import FAKE_NODE, node_processes
 from tests.docs.blocks import ROOT, blocks
 from tests.support.waiting import wait_until
 

@@ -21,7 +21,7 @@ from quorumlog.testing import Cluster
 from quorumlog.wire.codes import ErrorCode
 from quorumlog.wire.records.record import Record
 from tests.cli.queueing import finish, send, worker
-from tests.cli.test_share_groups import run
+from tests.cli.share_group import run
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow

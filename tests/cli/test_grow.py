@@ -11,9 +11,9 @@ from quorumlog.admin import Admin, AdminError
 from quorumlog.admin.growth import begin_growth, finish_growth, read_steps
 from quorumlog.admin.records.partitioners import CRC32
 from quorumlog.testing import Cluster
+from tests.cli.keyed_records import KEYS, send
 from tests.support.waiting import wait_until
 
-KEYS = [b"key-%d" % number for number in range(40)]
 MOVING = next(key for key in KEYS if CRC32.partition(key, 4) == 2)
 CLASSIC = {"heartbeat.interval.ms": 100}
 PROTOCOLS = {
@@ -53,13 +53,6 @@ def grow(run, cluster):
 
 
 IN_ORDER = (4, "--keep-order", "--wait-for-producers", "0s")
-
-
-def send(cluster, topic, value, keys=KEYS, **where):
-    producer = Producer({"bootstrap.servers": cluster.bootstrap_servers})
-    for key in keys:
-        producer.produce(topic, value, key, **where)
-    assert producer.flush(30) == 0
 
 
 def receive(consumer, count):

@@ -14,7 +14,7 @@ from quorumlog.local.certificates import host_pair, make_certificates
 from quorumlog.node.config import load_config
 from quorumlog.node.kafka.tls.certificates import Certificates
 from tests.host.certificates import make_authority
-from tests.host.test_grpc_peers import CLUSTER, LOOPBACK, TIMEOUT_S, serving
+from tests.host.echo_peers import CLUSTER, LOOPBACK, TIMEOUT_S, serving
 
 PAGE = Path(__file__).parents[2] / "docs" / "operations" / "hosts.md"
 

@@ -14,7 +14,7 @@ from quorumlog.local.layout import toml_text
 from quorumlog.node.config import load_config
 from quorumlog.node.kafka.tls.certificates import REFUSED, Certificates
 from tests.host.certificates import make_authority
-from tests.node.kafka.test_tls_chains import KEY_PEM, KEYS
+from tests.node.certificates import KEY_PEM, KEYS
 
 CA, OTHER = make_authority(), make_authority()
 NAMES = (x509.IPAddress(ip_address("127.0.0.1")), x509.DNSName("node-101"), x509.DNSName("node-102"))

@@ -1,11 +1,7 @@
 """The commands with OAUTHBEARER: they get their tokens from an identity provider."""
 
-import base64
 import json
-import threading
 import time
-from collections.abc import Callable, Iterator
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
 import pytest
@@ -18,42 +14,9 @@ from quorumlog.admin.settings.properties import PropertyError
 from quorumlog.admin.settings.servers import canonical, librdkafka_settings, read_security
 from tests.cli.conftest import Run
 from tests.cluster.listeners import cluster_with
+from tests.fakes.identity_provider import LIFETIME_S, Provider, provider
 
-LIFETIME_S = 3_600
-Answer = Callable[[], dict[str, object]]
-
-
-class Provider:
-    """Answers requests for tokens, and counts them."""
-
-    def __init__(self) -> None:
-        self.requests: list[tuple[str, str]] = []  # credentials and form
-        self.answer: Answer = lambda: {"access_token": f"token {len(self.requests)}", "expires_in": LIFETIME_S}
-        self.status = 200
-        provider = self
-
-        class Handler(BaseHTTPRequestHandler):
-            def do_POST(self) -> None:
-                credentials = base64.b64decode(self.headers["Authorization"].removeprefix("Basic ")).decode()
-                provider.requests.append((credentials, self.rfile.read(int(self.headers["Content-Length"])).decode()))
-                self.send_response(provider.status)
-                self.end_headers()
-                self.wfile.write(json.dumps(provider.answer()).encode())
-
-            def log_message(self, *args: object) -> None:
-                pass
-
-        self.server = ThreadingHTTPServer(("127.0.0.1", 0), Handler)
-        self.url = f"http://127.0.0.1:{self.server.server_port}/token"
-        threading.Thread(target=self.server.serve_forever, args=(0.01,), daemon=True).start()
-
-
-@pytest.fixture
-def provider() -> Iterator[Provider]:
-    made = Provider()
-    yield made
-    made.server.shutdown()
-    made.server.server_close()
+__all__ = ["provider"]  # a fixture
 
 
 def test_a_token_is_used_until_shortly_before_its_end(provider: Provider) -> None:

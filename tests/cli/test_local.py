@@ -16,9 +16,9 @@ from quorumlog.local import cluster as local_cluster
 from quorumlog.local.cluster import LocalProcesses
 from quorumlog.local.layout import LocalClusterError, ReservedPorts
 from tests.cli.conftest import Run
+from tests.cli.local_nodes import FAKE_NODE, node_processes
 from tests.support.waiting import wait_until
 
-FAKE_NODE = (sys.executable, "-S", str(Path(__file__).parents[1] / "local" / "fake_node.py"))
 FAKE_QUORUMLOG = f"""
 import quorumlog.local.cluster as local_cluster
 local_cluster.NODE_COMMAND = {FAKE_NODE!r}
@@ -41,14 +41,6 @@ def directory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]
     monkeypatch.setattr(local_cluster, "NODE_COMMAND", FAKE_NODE)
     yield tmp_path / "cluster"
     LocalProcesses(tmp_path / "cluster", die_with_parent=True).kill_all()
-
-
-def node_processes(directory: Path) -> list[int]:
-    return [
-        process.pid
-        for process in psutil.process_iter(["cmdline"])
-        if any(str(directory / "node-") in word for word in process.info["cmdline"] or ())
-    ]
 
 
 def start_up(directory: Path, base_port: int, *more: str) -> subprocess.Popen[str]:

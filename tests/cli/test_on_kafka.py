@@ -9,7 +9,7 @@ from quorumlog.admin import Admin, Servers
 from quorumlog.admin.groups import Commit
 from quorumlog.admin.quotas import Limit
 from quorumlog.web.console import Console, ConsoleSettings
-from tests.cli import test_operating, test_workflows
+from tests.cli import portable_scenarios
 from tests.cli.conftest import Run
 from tests.cli.in_step import in_step
 from tests.clients.cache import LackingError
@@ -35,17 +35,18 @@ def kafka() -> Iterator[KafkaCluster]:
 @pytest.mark.parametrize(
     "test",
     [
-        test_operating.test_a_hot_partition_and_a_better_key,
-        test_workflows.test_what_holds_a_group_back,
-        test_workflows.test_a_backup_continues_and_is_restored,
-        test_workflows.test_a_backup_notices_what_the_cluster_loses,
-        test_workflows.test_a_topic_is_copied,
-        test_workflows.test_the_service_of_the_page_about_retries,
-        test_operating.test_what_fills_the_disks,
-        test_operating.test_settings_of_all_brokers_at_once,
-        test_operating.test_a_partition_is_explained,
-        test_operating.test_health_names_what_is_missing,
+        portable_scenarios.a_hot_partition_and_a_better_key,
+        portable_scenarios.what_holds_a_group_back,
+        portable_scenarios.a_backup_continues_and_is_restored,
+        portable_scenarios.a_backup_notices_what_the_cluster_loses,
+        portable_scenarios.a_topic_is_copied,
+        portable_scenarios.the_service_of_the_page_about_retries,
+        portable_scenarios.what_fills_the_disks,
+        portable_scenarios.settings_of_all_brokers_at_once,
+        portable_scenarios.a_partition_is_explained,
+        portable_scenarios.health_names_what_is_missing,
     ],
+    ids=lambda scenario: f"test_{scenario.__name__}",
 )
 def test_the_same_on_apache_kafka(run: Run, kafka: KafkaCluster, test: Callable[..., None]) -> None:
     """What these commands print and their exit status do not depend on the server."""

@@ -2,7 +2,6 @@
 
 import json
 import threading
-import time
 import zipfile
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -13,8 +12,8 @@ import pytest
 from confluent_kafka import Producer
 
 from quorumlog.admin.nodes import Nodes, Service
-from quorumlog.chaos.demo.orders import made_up_orders
 from quorumlog.testing import Cluster
+from tests.cli import portable_scenarios
 from tests.cli.conftest import Run
 from tests.cli.in_step import in_step
 from tests.support.waiting import wait_until
@@ -68,44 +67,11 @@ def test_a_topic_is_changed_while_it_is_used(run: Run, cluster: Cluster) -> None
 
 
 def test_what_fills_the_disks(run: Run, cluster: Cluster) -> None:
-    """The space of each node; for a topic with records of five days, how large retention lets it become."""
-    at = ("--bootstrap-server", cluster.bootstrap_servers)
-    settings = ("--replication-factor", 3, "--config", f"retention.ms={10 * 86_400_000}")
-    assert run("topics", "create", "aged", "--partitions", 1, *settings, *at).exit_code == 0
-    producer = Producer({"bootstrap.servers": cluster.bootstrap_servers})
-    for day in range(5, -1, -1):
-        producer.produce("aged", b"x" * 100_000, timestamp=round(1000 * (time.time() - 86_400 * day)))
-    assert producer.flush(30) == 0
-    found = json.loads(run("disk", "usage", "--output", "json", *at).output)
-    assert [node["node"] for node in found["nodes"]] == [1, 2, 3]
-    assert all(node["size"] > node["free"] > 0 for node in found["nodes"])
-    (aged,) = [topic for topic in found["topics"] if topic["topic"] == "aged"]
-    assert aged["replicas"] == 3 and aged["size"] > 1_800_000
-    assert aged["grows_to"] == pytest.approx(2 * aged["size"], rel=0.01)
-    shown = run("disk", "usage", *at)
-    assert shown.exit_code == 0 and "grows to" in shown.output
-    assert run("topics", "delete", "aged", *at).exit_code == 0
+    portable_scenarios.what_fills_the_disks(run, cluster)
 
 
 def test_settings_of_all_brokers_at_once(run: Run, cluster: Cluster) -> None:
-    """They apply to each broker; a name that no broker knows is kept with a warning; a wrong value changes nothing."""
-    at = ("--bootstrap-server", cluster.bootstrap_servers)
-    every = ("configs", "alter", "broker", "--all-brokers", *at)
-
-    def value(*words: str) -> str | None:
-        rows = json.loads(run("configs", "describe", "broker", *words, "--output", "json", *at).output)
-        return next((row["value"] for row in rows if row["name"] == "log.retention.ms"), None)
-
-    assert run(*every, "--set", "log.retention.ms=604800000").exit_code == 0
-    assert value("--all-brokers") == value("2") == "604800000"
-    refused = run(*every, "--set", "log.retention.ms=x")
-    assert refused.exit_code == 1 and "log.retention.ms" in refused.output and value("--all-brokers") == "604800000"
-    typo = run(*every, "--set", "log.retention.mss=1")
-    assert "did you mean 'log.retention.ms'?" in typo.output
-    assert run(*every, "--delete", "log.retention.ms", "--delete", "log.retention.mss").exit_code == 0
-    assert value("--all-brokers") is None
-    for words in (("broker",), ("topic", "--all-brokers"), ("broker", "1", "--all-brokers")):
-        assert run("configs", "describe", *words, *at).exit_code == 2
+    portable_scenarios.settings_of_all_brokers_at_once(run, cluster)
 
 
 def throttled_rates(run: Run, cluster: Cluster) -> list[str]:
@@ -183,71 +149,15 @@ def test_status_shows_a_lost_node(run: Run, cluster: Cluster) -> None:
 
 
 def test_a_hot_partition_and_a_better_key(run: Run, cluster: Cluster) -> None:
-    """Orders keyed by country: the heavy country is named, and the customer proposed; keyed by customer, all is even."""
-    at = ("--bootstrap-server", cluster.bootstrap_servers)
-    orders = "\n".join(json.dumps(order.fields) for order in made_up_orders(4000))
-    for topic, key in (("by-country", "country"), ("by-customer", "customer")):
-        assert run("topics", "create", topic, "--partitions", 6, *at).exit_code == 0
-        assert run("produce", topic, "--key", key, *at, text=orders).exit_code == 0
-    found = json.loads(run("partitions", "hot", "by-country", "--by-field", "--sample", 2000, "--output", "json", *at).output)
-    assert 2000 <= found["sampled"] <= 2060 and found["records"] == 4000
-    assert found["keys"][0]["key"] == "United Kingdom" and 0.55 < found["keys"][0]["share"] < 0.65
-    assert found["proposed"] == ["customer"] and "is hot" in found["verdict"][0]
-    shown = run("partitions", "hot", "by-customer", "--from", "1h", *at)
-    assert shown.exit_code == 0 and "The partitions are even" in shown.output, shown.output
-    for topic in ("by-country", "by-customer"):
-        assert run("topics", "delete", topic, *at).exit_code == 0
+    portable_scenarios.a_hot_partition_and_a_better_key(run, cluster)
 
 
 def test_health_names_what_is_missing(run: Run, cluster: Cluster) -> None:
-    """The exit status for scripts, the node and its partitions for people; --wait ends as soon as everything is in sync."""
-    at = ("--bootstrap-server", cluster.bootstrap_servers)
-    settings = ("--replication-factor", 3, "--config", "min.insync.replicas=3")
-    assert run("topics", "create", "healthy", *settings, *at).exit_code == 0
-    assert run("cluster", "health", "--wait", 60, "--nodes", 3, *at).exit_code == 0
-    cluster.kill(3)
-    try:
-        found: dict[str, Any] = {}
-        deadline = time.monotonic() + 30
-        while "healthy-0" not in found.get("under_replicated", {}):
-            assert time.monotonic() < deadline, found
-            found = json.loads(run("cluster", "health", "--output", "json", *at).output)
-        assert found["nodes"]["3"] != "up" and "healthy-0" in found["under_min_in_sync"]
-        shown = run("cluster", "health", *at)
-        assert shown.exit_code == 1 and "- node 3 (127.0.0.1:" in shown.output, shown.output
-    finally:
-        cluster.start(3)
-    healed = run("cluster", "health", "--wait", 60, "--nodes", 3, *at)
-    assert healed.exit_code == 0 and healed.output.startswith("healthy: 3 nodes"), healed.output
-    assert run("topics", "delete", "healthy", *at).exit_code == 0
+    portable_scenarios.health_names_what_is_missing(run, cluster)
 
 
 def test_a_partition_is_explained(run: Run, cluster: Cluster) -> None:
-    """While a throttle holds up its move, while its only node is down, and when all is well."""
-    at = ("--bootstrap-server", cluster.bootstrap_servers)
-
-    def causes() -> str:
-        found = run("cluster", "explain", "puzzle:0", "--output", "json", *at)
-        return " ".join(json.loads(found.output)["causes"]) if found.exit_code == 0 else found.output
-
-    assert run("topics", "create", "puzzle", "--partitions", 1, "--replication-factor", 1, *at).exit_code == 0
-    assert run("topics", "move", "puzzle", "--to", 3, "--wait", *at).exit_code == 0
-    assert "puzzle-0 is whole: node 3 leads" in causes()
-    assert run("produce", "puzzle", *at, text="\n".join("x" * 10_000 for _ in range(400))).exit_code == 0
-    assert run("topics", "move", "puzzle", "--to", "1,3", "--throttle", 1, *at).exit_code == 0
-    moving = causes()
-    assert "puzzle-0 moves to 1, 3: the old replicas stay until 1 is in sync." in moving and "A throttle limits it" in moving
-    assert run("topics", "move", "puzzle", "--cancel", *at).exit_code == 0
-    cluster.kill(3)
-    try:
-        deadline = time.monotonic() + 30
-        while "Start node 3: it is down." not in (found := causes()):
-            assert time.monotonic() < deadline, found
-    finally:
-        cluster.start(3)
-    assert run("cluster", "explain", "puzzle", *at).exit_code == 2
-    assert run("cluster", "explain", "puzzle:1", *at).exit_code == 1
-    assert run("topics", "delete", "puzzle", *at).exit_code == 0
+    portable_scenarios.a_partition_is_explained(run, cluster)
 
 
 def test_top_shows_where_records_go(run: Run, cluster: Cluster) -> None:

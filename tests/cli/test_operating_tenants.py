@@ -6,8 +6,8 @@ from quorumlog.admin import Admin, Refused
 from quorumlog.admin.diagnosis.departure import find_verdict
 from quorumlog.admin.features import Direction
 from quorumlog.testing import Cluster
-from tests.cli.test_queues import receive, send, worker
-from tests.web.test_tenants import run
+from tests.cli.queueing import receive, send, worker
+from tests.cli.tenant_access import run
 
 pytestmark = pytest.mark.slow
 SETTINGS = {"authorization": "acl", "super_users": "User:ANONYMOUS"}

@@ -4,7 +4,7 @@ import pytest
 
 from quorumlog.cli import options
 from quorumlog.testing import Cluster
-from tests.cli.test_share_groups import run
+from tests.cli.share_group import run
 
 pytestmark = pytest.mark.slow
 

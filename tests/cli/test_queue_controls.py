@@ -12,7 +12,7 @@ from quorumlog.admin.queues import hung_workers
 from quorumlog.admin.shares import Lock
 from quorumlog.testing import Cluster
 from tests.cli.queueing import finish, send, worker
-from tests.cli.test_share_groups import receive, run
+from tests.cli.share_group import receive, run
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow

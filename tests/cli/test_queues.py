@@ -15,7 +15,7 @@ from quorumlog.testing import Cluster
 from quorumlog.testing.sharing import borrowed
 from quorumlog.wire.codes import ApiKey, ErrorCode
 from tests.cli.queueing import finish, send, worker
-from tests.cli.test_share_groups import receive, run
+from tests.cli.share_group import receive, run
 from tests.cluster.listeners import cluster_with
 from tests.support.waiting import wait_until
 

@@ -7,8 +7,8 @@ import pytest
 from joserfc import jwt
 from joserfc.jwk import KeySet, RSAKey
 
-from tests.cli.test_identity_provider import provider  # noqa: F401  a fixture
 from tests.cluster.listeners import cluster_with
+from tests.fakes.identity_provider import provider  # noqa: F401  a fixture
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
 

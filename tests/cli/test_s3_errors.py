@@ -13,7 +13,7 @@ from quorumlog.node.__main__ import main as node_program
 from quorumlog.testing import Cluster, MemoryObjects
 from tests.fakes.s3 import FakeS3, serving
 from tests.fakes.s3_errors import PERMANENT, TEMPORARY
-from tests.host.test_object_bucket import one_trusted_ca  # noqa: F401 - a fixture
+from tests.host.trusted_ca import one_trusted_ca  # noqa: F401 - a fixture
 from tests.support.seaweed import environment
 from tests.tiering.shop import QUICK, TIERED, read, wait_uploaded, write
 

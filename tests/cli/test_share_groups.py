@@ -1,47 +1,14 @@
 """Share groups as operators and tests see them: `groups`, `dlq`, backups, and the test kit."""
 
-import json
 import time
-from contextlib import closing
 
 import pytest
-from click.testing import CliRunner
-from confluent_kafka import AcknowledgeType, Producer, ShareConsumer
+from confluent_kafka import AcknowledgeType, Producer
 
-from quorumlog.cli.main import quorumlog
 from quorumlog.testing import Cluster
-from tests.support.waiting import wait_until
+from tests.cli.share_group import fill, receive, run, worker
 
 pytestmark = pytest.mark.slow
-
-SETTINGS = {"share.auto.offset.reset": "earliest", "share.ordering": "key", "errors.deadletterqueue.topic.name": "dlq.jobs"}
-
-
-def run(cluster, *words, status=0):
-    result = CliRunner().invoke(quorumlog, [*map(str, words), "-b", cluster.bootstrap_servers])
-    assert result.exit_code == status, result.output
-    return json.loads(result.stdout) if "json" in words else result.output
-
-
-def fill(cluster):
-    cluster.create_topic("jobs", partitions=1)
-    cluster.create_topic("dlq.jobs", partitions=1, configs={"errors.deadletterqueue.group.enable": "true"})
-    cluster.configure_group("workers", SETTINGS)
-    producer = Producer({"bootstrap.servers": cluster.bootstrap_servers, "linger.ms": 100})
-    for number, key in enumerate(("bad", "slow\x1b", "slow\x1b", "good")):
-        producer.produce("jobs", f"job {number}", key, headers={"own": "header"})
-    assert producer.flush(30) == 0
-
-
-def worker(cluster):
-    settings = {"group.id": "workers", "share.acknowledgement.mode": "explicit", "fetch.wait.max.ms": 20}
-    consumer = ShareConsumer({"bootstrap.servers": cluster.bootstrap_servers, **settings})
-    consumer.subscribe(["jobs"])
-    return closing(consumer)
-
-
-def receive(consumer):
-    return wait_until(lambda: {message.offset(): message for message in consumer.poll(0.1)}, "a record", timeout_s=30, pause_s=0)
 
 
 def test_an_operator_finds_the_blocking_key_and_replays_the_letter(tmp_path):

@@ -5,7 +5,7 @@ import pytest
 from quorumlog.admin import Admin
 from quorumlog.testing import Cluster
 from quorumlog.wire.errors import ErrorCode
-from tests.cli.test_share_groups import run
+from tests.cli.share_group import run
 from tests.cluster.streams_group import heartbeat, start_application
 from tests.coordinators.streams.stage import joining, part
 

@@ -9,7 +9,7 @@ from quorumlog.admin import Admin, TopicPartition
 from quorumlog.admin.configs import Resource
 from quorumlog.admin.records import targets
 from quorumlog.testing import Cluster
-from tests.web.test_tenants import OPEN, run
+from tests.cli.tenant_access import OPEN, run
 
 pytestmark = pytest.mark.slow
 

@@ -5,7 +5,7 @@ from confluent_kafka import Consumer, Producer, TopicPartition
 
 from quorumlog.testing import LocalCluster
 from quorumlog.wire.batches import CONTROL
-from tests.cli.test_share_groups import run
+from tests.cli.share_group import run
 from tests.cluster.raw import bugs_in
 from tests.cluster.segments import batches, segment_files
 from tests.support.waiting import wait_until

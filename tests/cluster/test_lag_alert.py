@@ -13,7 +13,7 @@ import yaml
 from confluent_kafka import Consumer, Producer
 
 from quorumlog.testing import LocalCluster
-from tests.node.telemetry.test_monitoring import RULES
+from tests.node.telemetry.alert_rules import RULES
 from tests.streams.pipelines.workers import free_port
 from tests.support.waiting import wait_until
 

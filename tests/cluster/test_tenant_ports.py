@@ -7,10 +7,10 @@ import pytest
 
 from quorumlog.admin import Admin, AdminError, TopicPartition
 from quorumlog.wire.codes import ApiKey
+from tests.cli.tenant_access import login
 from tests.cluster.listeners import cluster_with
 from tests.support.waiting import wait_until
 from tests.web.conftest import PASSWORD
-from tests.web.test_tenants import login
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
 

@@ -16,12 +16,9 @@ from quorumlog.connect.cdc.postgres import connection, snapshot, tracker
 from quorumlog.testing import Cluster
 from tests.connect.cdc_oracle import Trial
 from tests.connect.postgres_oracle import compare, empty_database, findings_of
+from tests.connect.postgres_setup import PARTED, PLAIN, TRACES, apply_findings
 from tests.support.databases import PostgresServer, own_directory, postgres_server
 from tests.support.waiting import wait_until
-
-PLAIN = "CREATE TABLE a (id int PRIMARY KEY, v int); INSERT INTO a VALUES (1)"
-PARTED = "CREATE TABLE a (id int {}, v int) PARTITION BY RANGE (id); CREATE TABLE p PARTITION OF a DEFAULT"
-TRACES = "SELECT pubname FROM pg_publication UNION SELECT slot_name FROM pg_replication_slots"
 
 
 @pytest.fixture
@@ -65,12 +62,6 @@ def running(trial):
 def state(trial):
     with closing(change_capture.open_source(trial.config)) as source:
         return source.status(trial.cluster.position).state
-
-
-def apply_findings(trial, sql):
-    for finding in findings_of(trial):
-        if finding.sql:
-            sql(finding.sql)
 
 
 @pytest.mark.parametrize(

@@ -12,7 +12,7 @@ from quorumlog.connect.cdc.errors import CaptureError, SnapshotError
 from quorumlog.connect.cdc.postgres import snapshot
 from tests.connect.cdc_oracle import Trial
 from tests.connect.postgres_oracle import empty_database
-from tests.connect.test_cdc_postgres_server import PARTED, PLAIN, TRACES, apply_findings
+from tests.connect.postgres_setup import PARTED, PLAIN, TRACES, apply_findings
 from tests.support.waiting import wait_until
 
 FILTER = "ALTER PUBLICATION quorumlog_shop SET TABLE a (id) WHERE (id < 5)"

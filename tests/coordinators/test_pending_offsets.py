@@ -6,7 +6,7 @@ import pytest
 
 from quorumlog.coordinators.results import Body, GroupRequest, TransactionalWriter
 from quorumlog.wire.codec import decode_request, encode_request
-from tests.coordinators.test_offsets import Desk
+from tests.coordinators.offsets_harness import Desk
 
 NONE = (-1, -1, "")
 

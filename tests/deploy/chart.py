@@ -4,9 +4,26 @@ import json
 import subprocess
 from typing import Any
 
+import msgspec
 import yaml
 
+from quorumlog.local.kubernetes.release import DesiredState, Release
 from tests.kubernetes.namespace import CHART
+
+NODES = ("StatefulSet", "quorumlog")
+OPTIONS = {name: {"enabled": True} for name in ("console", "gateway", "registry")} | {
+    "external": {"enabled": True, "host": "kafka-{id}.example", "annotations": {"dns": "kafka-{id}.example"}},
+    "monitoring": {"podMonitor": True, "alerts": True, "dashboard": True, "labels": {"release": "prometheus"}},
+    "networkPolicy": {"enabled": True, "monitoring": [{"namespaceSelector": {}}]},
+    "tieredStorage": {"url": "s3://bucket/prefix"},
+    "serviceAccount": {"annotations": {"role": "storage"}},
+    "settings": {"segment_bytes": 1 << 29, "auto_create_topics": False, "super_users": "User:o'$(HOME)"},
+    "envFrom": [{"secretRef": {"name": "bucket"}}],
+    "volumes": [{"name": "audit", "emptyDir": {}}],
+    "volumeMounts": [{"name": "audit", "mountPath": "/audit"}],
+    "spreadVoters": True,
+    "tolerations": [{"operator": "Exists"}],
+}
 
 
 def render(name: str = "quorumlog", chart: object = CHART, version: str = "1.30.0", **values: Any) -> dict[tuple[str, str], Any]:
@@ -19,3 +36,15 @@ def render(name: str = "quorumlog", chart: object = CHART, version: str = "1.30.
     found = {(one["kind"], one["metadata"]["name"]): one for one in resources}
     assert len(found) == len(resources)
     return found
+
+
+def pods_in(value):
+    if isinstance(value, dict):
+        yield from [value] if "containers" in value else (pod for one in value.values() for pod in pods_in(one))
+
+
+def arguments_in(resources):
+    [job] = pods_in(resources["Job", "quorumlog-prepare"])
+    given = {one["name"]: one["value"] for one in job["containers"][0]["env"]}
+    assert "$" not in given["RELEASE"]
+    return msgspec.json.decode(given["RELEASE"], type=Release), msgspec.json.decode(given["GOAL"], type=DesiredState)

@@ -7,7 +7,6 @@ import subprocess
 from contextlib import nullcontext
 from functools import partial
 
-import msgspec
 import pytest
 import yaml
 
@@ -17,14 +16,14 @@ from quorumlog.local.kubernetes.agent import Agent
 from quorumlog.local.kubernetes.api import Kubernetes
 from quorumlog.local.kubernetes.credentials import issue_certificates, publish_ca
 from quorumlog.local.kubernetes.pod import Pod, initialize
-from quorumlog.local.kubernetes.release import ChartError, DesiredState, Release
+from quorumlog.local.kubernetes.release import ChartError
 from quorumlog.local.kubernetes.settings import node_settings
 from quorumlog.local.kubernetes.shared import SharedPaths
 from quorumlog.node.config import load_config
 from quorumlog.node.kafka.tls.certificates import check_existing_certificates
 from quorumlog.testing import Cluster
 from tests.deploy.api_server import ApiServer
-from tests.deploy.chart import CHART, render
+from tests.deploy.chart import CHART, NODES, OPTIONS, arguments_in, pods_in, render
 from tests.deploy.pages import ROOT
 from tests.deploy.schema import problems
 from tests.kubernetes.namespace import released_chart
@@ -32,34 +31,8 @@ from tools.release import package_chart
 
 pytestmark = pytest.mark.needs("helm")
 
-NODES = ("StatefulSet", "quorumlog")
 NODE_PORTS = {"enabled": True, "type": "NodePort", "host": "192.0.2.1"}
-OPTIONS = {name: {"enabled": True} for name in ("console", "gateway", "registry")} | {
-    "external": {"enabled": True, "host": "kafka-{id}.example", "annotations": {"dns": "kafka-{id}.example"}},
-    "monitoring": {"podMonitor": True, "alerts": True, "dashboard": True, "labels": {"release": "prometheus"}},
-    "networkPolicy": {"enabled": True, "monitoring": [{"namespaceSelector": {}}]},
-    "tieredStorage": {"url": "s3://bucket/prefix"},
-    "serviceAccount": {"annotations": {"role": "storage"}},
-    "settings": {"segment_bytes": 1 << 29, "auto_create_topics": False, "super_users": "User:o'$(HOME)"},
-    "envFrom": [{"secretRef": {"name": "bucket"}}],
-    "volumes": [{"name": "audit", "emptyDir": {}}],
-    "volumeMounts": [{"name": "audit", "mountPath": "/audit"}],
-    "spreadVoters": True,
-    "tolerations": [{"operator": "Exists"}],
-}
 OTHERS = OPTIONS | {"tls": {"issuerRef": {"name": "ca"}}, "external": NODE_PORTS, "rackLabel": "", "clusterId": "007"}
-
-
-def pods_in(value):
-    if isinstance(value, dict):
-        yield from [value] if "containers" in value else (pod for one in value.values() for pod in pods_in(one))
-
-
-def arguments_in(resources):
-    [job] = pods_in(resources["Job", "quorumlog-prepare"])
-    given = {one["name"]: one["value"] for one in job["containers"][0]["env"]}
-    assert "$" not in given["RELEASE"]
-    return msgspec.json.decode(given["RELEASE"], type=Release), msgspec.json.decode(given["GOAL"], type=DesiredState)
 
 
 def test_lint_and_the_schema_of_the_values():

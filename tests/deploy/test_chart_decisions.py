@@ -3,10 +3,8 @@
 import datetime
 import shlex
 import threading
-from contextlib import nullcontext
 from functools import partial
 from types import SimpleNamespace
-from unittest.mock import MagicMock
 
 import pytest
 from cryptography import x509
@@ -14,7 +12,7 @@ from msgspec.structs import replace
 
 from quorumlog.admin import Admin, AdminError
 from quorumlog.admin.diagnosis.departure import Verdict
-from quorumlog.admin.diagnosis.state import NodeState, State, Summary
+from quorumlog.admin.diagnosis.state import NodeState
 from quorumlog.admin.errors import WrongLogin
 from quorumlog.host.files import try_lock
 from quorumlog.local.kubernetes import agent, changes, hooks, scaling, waiting
@@ -26,6 +24,7 @@ from quorumlog.local.kubernetes.shared import SharedPaths
 from quorumlog.node.config import load_config
 from quorumlog.testing import Cluster
 from tests.deploy.api_server import ApiServer
+from tests.deploy.fake_cluster import fake_admin, refused, state_of
 from tests.fakes.time_module import VirtualTime
 
 RELEASE = Release("q", "shop", "prod", drain_seconds=300, rack_label="", has_metrics_user=False, settings={})
@@ -60,20 +59,6 @@ def running(server, kubernetes):
 
 def unreachable(*_):
     raise AdminError("no node responds")
-
-
-def refused(reason):
-    return pytest.raises(ChartError, match=reason) if reason else nullcontext()
-
-
-def fake_admin():
-    admin = MagicMock()
-    admin.__enter__.return_value = admin
-    return admin
-
-
-def state_of(*nodes, not_whole=(), uncounted_voters=()):
-    return State(Summary("prod", 1, 0, 0, 0, 0, nodes, not_whole, uncounted_voters))
 
 
 # --- what Kubernetes reports

@@ -15,7 +15,7 @@ from quorumlog.local.kubernetes.release import Certificate, DesiredState, Releas
 from quorumlog.local.kubernetes.shared import SharedPaths
 from quorumlog.node.config import load_config
 from tests.deploy.api_server import ApiServer
-from tests.deploy.test_chart_decisions import fake_admin, refused, state_of
+from tests.deploy.fake_cluster import fake_admin, refused, state_of
 from tests.fakes.time_module import VirtualTime
 
 RELEASE = Release("q", "shop", "prod", drain_seconds=0, rack_label="", has_metrics_user=True, settings={}, can_recover=True)

@@ -10,8 +10,7 @@ import pytest
 from quorumlog.local.kubernetes import changes, hooks
 from quorumlog.local.kubernetes.api import Kubernetes
 from tests.deploy.api_server import ApiServer
-from tests.deploy.chart import CHART, render
-from tests.deploy.test_chart import NODES, OPTIONS, arguments_in
+from tests.deploy.chart import CHART, NODES, OPTIONS, arguments_in, render
 from tests.kubernetes.namespace import released_chart
 
 pytestmark = pytest.mark.needs("helm")

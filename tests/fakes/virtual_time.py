@@ -77,3 +77,12 @@ async def count_served(interval_s: float = 0.0005) -> int:
             served += 1
             await asyncio.sleep(interval_s)
     return served
+
+
+class SlowWorker:
+    def __init__(self, seconds) -> None:
+        self.seconds = seconds
+
+    async def run(self, work):
+        await asyncio.sleep(self.seconds)
+        return work()

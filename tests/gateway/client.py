@@ -68,3 +68,13 @@ def serving(servers, *, cors_origins=(), public_url=None, undecodable=None, **se
     )
     with gateway, (client := Rest(gateway)).http:
         yield client
+
+
+def events(response):
+    fields = {}
+    for line in response.iter_lines():
+        if line:
+            fields.update([line.partition(": ")[::2]])
+        else:
+            yield fields
+            fields = {}

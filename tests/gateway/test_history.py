@@ -7,8 +7,7 @@ import pytest
 
 from quorumlog.admin import Servers
 from quorumlog.testing import Cluster, MemoryObjects
-from tests.gateway.client import serving
-from tests.gateway.test_stateless import events
+from tests.gateway.client import events, serving
 from tests.support.losing import fail_over, restored, send, transact
 from tests.tiering.shop import QUICK, TIERED
 

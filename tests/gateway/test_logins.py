@@ -17,8 +17,8 @@ from quorumlog.admin.features import Direction
 from quorumlog.admin.fetching import record_at
 from quorumlog.clients.once.event_ids import event_id_of
 from quorumlog.web.gateway import callers, idempotency, slots
-from tests.cli.test_identity_provider import provider  # noqa: F401  a fixture
 from tests.cluster.listeners import cluster_with
+from tests.fakes.identity_provider import provider  # noqa: F401  a fixture
 from tests.gateway.client import Rest, serving
 from tests.support.waiting import wait_until
 

@@ -15,7 +15,7 @@ from confluent_kafka import Producer
 from quorumlog.admin import Admin, Servers, TopicPartition, Unavailable
 from quorumlog.web.gateway import idempotency
 from quorumlog.web.gateway.callers import Caller
-from tests.gateway.client import serving
+from tests.gateway.client import events, serving
 
 EVENT = {"ce-specversion": "1.0", "ce-id": "1", "ce-source": "/shop", "ce-type": "paid"}
 
@@ -29,16 +29,6 @@ def stored(rest, topic):
     (one,) = rest.get(f"/topics/{topic}/partitions/0/records")["records"]
     headers = {header["key"]: base64.b64decode(header["value"]) for header in one["headers"]}
     return kafka.KafkaMessage(headers, base64.b64decode(one["key"]), base64.b64decode(one["value"]))
-
-
-def events(response):
-    fields = {}
-    for line in response.iter_lines():
-        if line:
-            fields.update([line.partition(": ")[::2]])
-        else:
-            yield fields
-            fields = {}
 
 
 def test_a_raw_body_in_chunks(rest, topic):

@@ -16,10 +16,11 @@ from hypothesis import strategies as st
 
 from quorumlog.host import page_cache
 from quorumlog.host.disk import LOCK_NAME, RealDisk, RealFile
-from quorumlog.host.ports import Disk, StorageError, WriteBatch
+from quorumlog.host.ports import StorageError, WriteBatch
 from quorumlog.local.memory.storage import Medium, MemoryDisk
 from quorumlog.node.storage.opening import open_storage
 from tests.fakes.disk import SimDisk
+from tests.host.storage_operations import STEPS, perform
 
 
 @pytest.fixture
@@ -274,50 +275,6 @@ def test_a_missing_root_is_created_only_on_demand(tmp_path: Path) -> None:
         RealDisk(tmp_path / "a" / "b")
     RealDisk(tmp_path / "a" / "b", create=True).close()
     assert (tmp_path / "a" / "b").is_dir()
-
-
-NAMES = st.sampled_from(["a", "b", "d", "d/a", "d/e", "d/e/a"])
-STEPS = st.one_of(
-    st.tuples(st.just("append"), NAMES, st.binary(max_size=5)),
-    st.tuples(st.just("truncate"), NAMES, st.integers(0, 6)),
-    st.tuples(st.just("write_atomic"), NAMES, st.binary(max_size=5)),
-    st.tuples(st.sampled_from(["make_directory", "delete", "sync_directory"]), NAMES, st.none()),
-    st.tuples(st.just("rename"), NAMES, NAMES),
-)
-
-
-def perform(disk: Disk, step: tuple[str, str, Any]) -> object:
-    """What a step answers, errors reduced to their kind, and what the whole disk holds afterwards."""
-    operation, path, argument = step
-    result: object = None
-    try:
-        if operation in ("append", "truncate"):
-            file = disk.open(path)
-            try:
-                if operation == "append":
-                    file.append([argument])
-                else:
-                    file.truncate(min(argument, file.size()))
-                file.sync()
-                result = file.size(), file.read(1, 3)
-            finally:
-                file.close()
-        elif argument is None:
-            getattr(disk, operation)(path)
-        else:
-            getattr(disk, operation)(path, argument)
-    except StorageError:
-        result = "refused"
-    listings = [(directory, disk.list(directory)) for directory in ("", "d", "d/e", "a", "none")]
-    return result, listings, [disk.read_file(name) for name in ("a", "d/a", "d/e/a") if is_file(disk, name)]
-
-
-def is_file(disk: Disk, name: str) -> bool:
-    try:
-        disk.read_file(name)
-    except (FileNotFoundError, StorageError):
-        return False
-    return True
 
 
 @settings(max_examples=40, suppress_health_check=[HealthCheck.function_scoped_fixture, HealthCheck.too_slow], deadline=None)

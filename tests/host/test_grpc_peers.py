@@ -17,53 +17,18 @@ import pytest
 from quorumlog.host.grpc_peers import GrpcPeers
 from quorumlog.host.loop import run
 from quorumlog.host.peer_identity import Hello, PeerCredentials, PeerRefused
-from quorumlog.host.ports import MESSAGE_BYTES_MAX, Buffer, PeerGone, Peers, PeerStream, StorageError
+from quorumlog.host.ports import MESSAGE_BYTES_MAX, Buffer, PeerGone, PeerStream, StorageError
 from quorumlog.host.rpc.calls import open_channel
 from tests.host.certificates import Authority, make_authority
+from tests.host.echo_peers import CLUSTER, LOOPBACK, TIMEOUT_S, check_healthy, pair, serving
 from tests.support.waiting import async_wait_until
 
-CLUSTER = "c1"
-LOOPBACK = "127.0.0.1"
-TIMEOUT_S = 20.0  # for what must happen: a busy machine can stand still for seconds
 SEEN_BY_PINGS_S = 1.0  # pings notice a silent peer after that, and never before
-
-Credentials = PeerCredentials | None
 
 
 @pytest.fixture(scope="module")
 def authority() -> Authority:
     return make_authority()
-
-
-async def echo(stream: PeerStream) -> None:
-    while True:
-        await stream.send([await stream.receive()])
-
-
-@asynccontextmanager
-async def serving(
-    node_id: int, credentials: PeerCredentials | None = None, port: int = 0
-) -> AsyncIterator[tuple[GrpcPeers, int]]:
-    """A node that echoes, and its port."""
-    peers = GrpcPeers(cluster_id=CLUSTER, node_id=node_id, credentials=credentials)
-    peers.serve_stream("echo", echo)
-    bound = await peers.start(LOOPBACK, port)
-    try:
-        yield peers, bound
-    finally:
-        await peers.stop(0.1)
-
-
-@asynccontextmanager
-async def pair(
-    one: PeerCredentials | None = None, two: PeerCredentials | None = None
-) -> AsyncIterator[tuple[GrpcPeers, GrpcPeers]]:
-    """Nodes 1 and 2; only 1 knows where the other is. Nothing of them is left running."""
-    async with serving(1, one) as (first, _), serving(2, two) as (second, port):
-        first.set_address(2, LOOPBACK, port)
-        yield first, second
-    await asyncio.sleep(0)
-    assert asyncio.all_tasks() == {asyncio.current_task()}
 
 
 def test_messages_cross_in_order_both_ways() -> None:
@@ -698,14 +663,6 @@ def silent_port() -> Iterator[int]:
             waiting.setblocking(False)
             waiting.connect_ex(listener.getsockname())
         yield listener.getsockname()[1]
-
-
-async def check_healthy(peers: Peers) -> None:
-    """Node 2 still serves node 1."""
-    stream = await peers.connect(2, "echo", TIMEOUT_S)
-    await stream.send([b"still here"])
-    assert await stream.receive() == b"still here"
-    await stream.close()
 
 
 async def _value(value: bytes) -> bytes:

@@ -17,8 +17,11 @@ from quorumlog.host.objects import NoSuchObject, ObjectExists, ObjectLocked, Obj
 from tests.fakes.s3 import FakeS3, Response, refusal, serving
 from tests.fakes.s3_errors import PERMANENT, TEMPORARY
 from tests.host.certificates import make_authority
+from tests.host.trusted_ca import one_trusted_ca
 from tests.stores.servers import AZURE_KEY, GOOGLE_KEY
 from tests.support.seaweed import KEYS, environment
+
+__all__ = ["one_trusted_ca"]  # a fixture
 
 SLOW_DOWN, NOT_IMPLEMENTED, DENIED = refusal(503, "SlowDown"), refusal(501, "NotImplemented"), refusal(403, "AccessDenied")
 
@@ -35,15 +38,6 @@ def waits(monkeypatch):
     monkeypatch.setattr(object_retries, "sleep", sleep)
     monkeypatch.setattr(object_retries, "monotonic", lambda: sum(waited))
     return waited
-
-
-@pytest.fixture(autouse=True)
-def one_trusted_ca(monkeypatch, tmp_path):
-    """Replace the machine's CAs with a single one, because each of the six clients of a store parses them all."""
-    authority = make_authority(parent=make_authority())  # its name differs from that of the CAs of the tests
-    (tmp_path / "trusted.pem").write_bytes(authority.credentials("localhost", "unused").ca_pem)
-    monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path / "trusted.pem"))
-    monkeypatch.delenv("SSL_CERT_DIR", raising=False)
 
 
 @pytest.fixture

@@ -16,6 +16,7 @@ from hypothesis import strategies as st
 from quorumlog.host.ports import KVStore, StorageError, WriteBatch
 from quorumlog.host.store import RocksStore
 from quorumlog.host.store_integrity import StoreDamaged
+from tests.host.storage_operations import KEYS, OPERATIONS
 from tests.support.waiting import wait_until
 
 
@@ -32,14 +33,6 @@ def content(store: KVStore) -> list[tuple[bytes, bytes]]:
 
 def put(*pairs: tuple[bytes, bytes]) -> WriteBatch:
     return WriteBatch([("put", key, value) for key, value in pairs])
-
-
-KEYS = st.binary(max_size=2)
-OPERATIONS = st.one_of(
-    st.tuples(st.just("put"), KEYS, st.binary(max_size=3)),
-    st.tuples(st.just("delete"), KEYS, st.just(b"")),
-    st.tuples(st.just("delete_range"), KEYS, KEYS).filter(lambda operation: operation[1] <= operation[2]),
-)
 
 
 def apply_to_dict(twin: dict[bytes, bytes], operations: list[tuple[str, bytes, bytes]]) -> dict[bytes, bytes]:

@@ -25,7 +25,7 @@ from quorumlog.connect.lake.state import table_name
 from tests.lake import engines, histories
 from tests.lake.engines import Spark, SparkError, in_duckdb
 from tests.lake.scene import LakeHarness
-from tests.lake.test_values import avro, logical
+from tests.lake.schemas import avro, logical
 from tests.support.databases import postgres_server
 from tests.support.waiting import wait_until
 

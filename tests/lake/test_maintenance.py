@@ -19,7 +19,7 @@ from quorumlog.connect.lake.iceberg import IcebergLake
 from quorumlog.connect.lake.iceberg_snapshots import Snapshots
 from quorumlog.connect.lake.state import Maintenance
 from quorumlog.connect.lake.store import LakeStore
-from tests.lake.test_commits import Killed, before_each_step, offsets, write
+from tests.lake.commit_steps import Killed, before_each_step, offsets, write
 
 pytestmark = pytest.mark.slow
 EAGER = Maintenance(snapshots_kept=1)

@@ -1,46 +1,23 @@
 """Each value arrives exactly, or its record is rejected with its bytes and the reason."""
 
-import io
 import json
-import struct
 from contextlib import closing
 from datetime import UTC, date, datetime, time
 from decimal import Decimal
 
 import duckdb
-import fastavro
 import pyarrow.parquet as pq
 import pytest
 from google.protobuf.json_format import ParseDict
 from google.protobuf.message_factory import GetMessageClass
 from kafka import KafkaProducer
 
-from quorumlog.admin.schemas.registry import Registry, Unreachable
+from quorumlog.admin.schemas.registry import Unreachable
 from quorumlog.connect.lake.arrays import columns_of
 from quorumlog.connect.lake.errors import RecordMismatch
 from quorumlog.connect.lake.kinds import column_names
 from quorumlog.registry.protobuf.schema import ProtobufSchema
-
-
-def registered(scene, text, kind):
-    """What a serializer writes before the data."""
-    registry, subject = Registry([scene.cluster.schema_registry_url]), f"{scene.topic}-value"
-    registry.send("PUT", "config", subject, body={"compatibility": "NONE"})
-    found = registry.send("POST", "subjects", subject, "versions", body={"schema": text, "schemaType": kind})
-    return struct.pack(">bI", 0, found["id"])
-
-
-def avro(scene, fields, *records):
-    schema = {"type": "record", "name": "Order", "fields": [{"name": name, "type": one} for name, one in fields.items()]}
-    head, found = registered(scene, json.dumps(schema), "AVRO"), []
-    for record in records:
-        fastavro.schemaless_writer(data := io.BytesIO(), schema, record)
-        found.append(head + data.getvalue())
-    return found
-
-
-def logical(kind, name, **others):
-    return {"type": kind, "logicalType": name, **others}
+from tests.lake.schemas import avro, logical, registered
 
 
 def test_plain_json_is_exact_and_gains_columns(scene):

@@ -1,13 +1,17 @@
 """Short ways to write "given this image" in the metadata tests."""
 
 from collections.abc import Iterable
+from dataclasses import replace
 from uuid import UUID
 
 from quorumlog.metadata.image import Endpoint, Image, PartitionState
+from quorumlog.metadata.levels import SERVICES
 from quorumlog.metadata.records import BrokerRecord, ConfigRecord, PartitionRecord, Record, ResourceKind, TopicRecord
 from quorumlog.metadata.replay import replay_all
+from quorumlog.metadata.requests import AlterConfigs, ConfigChange, ConfigOperation, ResourceChanges
 
 TOPIC_ID = UUID(int=0x70)
+COUNT = 10
 
 
 def uuid(number: int) -> UUID:
@@ -77,3 +81,14 @@ def image_of(
         records += [ConfigRecord(ResourceKind.TOPIC, "events", key, value) for key, value in (topic_configs or {}).items()]
         records += [PartitionRecord(held) for held in partitions]
     return replay_all(Image(cluster_id="test"), records, index=1)
+
+
+def alteration(topic: str, configs: dict[str, str]) -> AlterConfigs:
+    changes = tuple(ConfigChange(key, ConfigOperation.SET, value) for key, value in configs.items())
+    return AlterConfigs((ResourceChanges(ResourceKind.TOPIC, topic, changes),))
+
+
+def wide(replicas: int = 3, *, min_isr: int = 2, level: int = SERVICES) -> Image:
+    """Each of three brokers leads every third partition."""
+    states = [state(tuple((number + step) % 3 + 1 for step in range(replicas)), partition=number) for number in range(COUNT)]
+    return replace(image_of(partitions=states, min_isr=min_isr), level=level)

@@ -5,7 +5,7 @@ from msgspec import structs
 
 from quorumlog.metadata import records
 from quorumlog.metadata.controller import Controller
-from quorumlog.metadata.image import NO_LEADER, Endpoint, Image
+from quorumlog.metadata.image import NO_LEADER, Image
 from quorumlog.metadata.records import BrokerChange, ConfigRecord, PartitionChange, ProducerIds, Record, ResourceKind
 from quorumlog.metadata.requests import (
     AllocateProducerIds,
@@ -13,29 +13,19 @@ from quorumlog.metadata.requests import (
     BrokerHeartbeat,
     BrokerHeartbeatReply,
     Done,
-    RegisterBroker,
     RegisterBrokerReply,
     UnregisterBroker,
 )
 from quorumlog.wire.errors import ClusterError, ErrorCode
 
+from .broker_requests import beat, fenced, registration
 from .conftest import ControllerOf
 from .given import TOPIC_ID, broker_record, image_of, state, uuid
-
-
-def registration(node_id: int, incarnation: int, *, disk: int = 0) -> RegisterBroker:
-    return RegisterBroker(
-        node_id, uuid(incarnation), uuid(disk or node_id), Endpoint(f"kafka{node_id}", 9092), Endpoint(f"peer{node_id}", 9192)
-    )
 
 
 def registered(node_id: int, incarnation: int, epoch: int, *, disk: int = 0) -> records.BrokerRecord:
     record = broker_record(node_id, epoch, fenced=True, disk=disk)
     return structs.replace(record, incarnation_id=uuid(incarnation))
-
-
-def fenced(node_id: int, epoch: int) -> BrokerChange:
-    return BrokerChange(node_id, epoch, fenced=True, in_shutdown=False)
 
 
 def unfenced(node_id: int, epoch: int) -> BrokerChange:
@@ -52,13 +42,6 @@ def change(
     partition: int = 0,
 ) -> PartitionChange:
     return PartitionChange(TOPIC_ID, partition, partition_epoch, isr=isr, elr=elr, leader=leader, leader_epoch=leader_epoch)
-
-
-def beat(controller: Controller, node_id: int, now: float, *, want_shutdown: bool = False) -> BrokerHeartbeatReply:
-    epoch = controller.image.brokers[node_id].broker_epoch
-    reply = controller.decide(BrokerHeartbeat(node_id, epoch, caught_up=True, want_shutdown=want_shutdown), now).reply
-    assert isinstance(reply, BrokerHeartbeatReply)
-    return reply
 
 
 def tick_until(controller: Controller, start: float, end: float) -> list[Record]:

@@ -13,7 +13,7 @@ from quorumlog.metadata.growth import GROWTH, Step, parse_steps, steps_of, steps
 from quorumlog.metadata.records import ResourceKind
 from quorumlog.metadata.topics import create_partitions
 from quorumlog.wire.errors import ErrorCode
-from tests.metadata.configs.test_protection import alter, create
+from tests.metadata.configs.drafts import alter, create
 
 OK, INVALID = ErrorCode.none, ErrorCode.invalid_config
 

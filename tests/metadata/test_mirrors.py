@@ -6,7 +6,6 @@ import pytest
 from msgspec import structs
 
 from quorumlog.metadata.configs.mirror import with_ended_mirrors
-from quorumlog.metadata.controller import Controller, ControllerConfig
 from quorumlog.metadata.image import DeferredSetting, Mirrored, MirrorStop
 from quorumlog.metadata.machine import dump_image, load_image
 from quorumlog.metadata.mirrors import followed_value
@@ -15,11 +14,9 @@ from quorumlog.metadata.replay import replay
 from quorumlog.metadata.requests import (
     AlterConfigs,
     ConfigChange,
-    ConfigEntry,
     ConfigOperation,
     Direction,
     MirrorReport,
-    MirrorTopic,
     PinSource,
     ReportMirrored,
     ResourceChanges,
@@ -28,23 +25,9 @@ from quorumlog.metadata.requests import (
 from quorumlog.wire.errors import ClusterError
 from quorumlog.wire.identity import ClusterIdentity
 from quorumlog.wire.ids import NO_TOPIC_ID
-from tests.metadata.given import TOPIC_ID, image_of, state, uuid
+from tests.metadata.given import TOPIC_ID, uuid
 from tests.metadata.held import NO_DATA
-
-WEST = {"bootstrap.servers": "127.0.0.1:9092", "topics.existing": "events"}
-EVENTS = MirrorTopic("west", "events", uuid(5), 2, (ConfigEntry("retention.ms", "-1"),))
-
-
-def controller_of(level=3):
-    image = replace(image_of(partitions=[state((1, 2, 3), leader_epoch=4)]), level=level)
-    return Controller(image, now=0.0, config=ControllerConfig(), new_uuid=lambda: uuid(9))
-
-
-def alter(controller, settings, name="west", kind=ResourceKind.MIRROR):
-    """Returns the refusal."""
-    changes = tuple(ConfigChange(key, ConfigOperation.SET, value) for key, value in settings.items())
-    reply = controller.decide(AlterConfigs((ResourceChanges(kind, name, changes),)), 0.0, NO_DATA).reply
-    return reply.resources[0].error_message
+from tests.metadata.mirror_settings import EVENTS, WEST, alter, controller_of
 
 
 def report(controller, *reports):

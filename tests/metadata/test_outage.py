@@ -8,8 +8,8 @@ from msgspec import structs
 from quorumlog.metadata.image import NO_LEADER
 from quorumlog.metadata.levels import HOSTS, SUPPORTED
 from quorumlog.metadata.requests import NOT_YET, Handover, HandoverRequest
+from tests.metadata.broker_requests import beat, registration
 from tests.metadata.given import TOPIC_ID, image_of, state
-from tests.metadata.test_brokers import beat, registration
 
 
 def cluster(controller_of, partition, *, min_isr=2, level=SUPPORTED.most):

@@ -7,22 +7,17 @@ import pytest
 from quorumlog.metadata.controller import Controller, ControllerConfig
 from quorumlog.metadata.image import Bucket, RemoteLog
 from quorumlog.metadata.machine import dump_image, load_image
-from quorumlog.metadata.records import ResourceKind
 from quorumlog.metadata.requests import (
-    AlterConfigs,
     ClaimBucket,
-    ConfigChange,
-    ConfigOperation,
     DeleteTopics,
     Direction,
     ExtendRemote,
-    ResourceChanges,
     TopicReference,
     TrimRemote,
     UpdateLevel,
 )
 from quorumlog.wire.errors import ClusterError, ErrorCode
-from tests.metadata.given import TOPIC_ID, image_of, state, uuid
+from tests.metadata.given import TOPIC_ID, alteration, image_of, state, uuid
 from tests.metadata.held import NO_DATA
 
 WITH_STORE = {"remote.log.storage.system.enable": "true"}
@@ -33,11 +28,6 @@ FIRST, SECOND = RemoteLog(0, 10, 4, 100, 4, 1), RemoteLog(0, 20, 4, 200, 4, 2)
 def controller_of(configs: dict[str, str] = TIERED, *, level: int = 3, defaults: dict[str, str] = WITH_STORE) -> Controller:
     image = replace(image_of(partitions=[state((1, 2, 3), leader_epoch=4)], topic_configs=configs), level=level)
     return Controller(image, now=0.0, config=ControllerConfig(broker_defaults=defaults), new_uuid=lambda: uuid(9))
-
-
-def alteration(topic: str, configs: dict[str, str]) -> AlterConfigs:
-    changes = tuple(ConfigChange(key, ConfigOperation.SET, value) for key, value in configs.items())
-    return AlterConfigs((ResourceChanges(ResourceKind.TOPIC, topic, changes),))
 
 
 def extend(controller: Controller, remote: RemoteLog, after: RemoteLog | None = None, *, epoch: int = 4) -> RemoteLog | None:

@@ -1,13 +1,11 @@
 """A failover with too many changes for one decision is made in parts, and ends as the whole would."""
 
-from dataclasses import replace
-
 import pytest
 from msgspec import structs
 
 from quorumlog.metadata.controller import Controller
-from quorumlog.metadata.image import NO_LEADER, Image
-from quorumlog.metadata.levels import HOSTS, SERVICES, SUPPORTED
+from quorumlog.metadata.image import NO_LEADER
+from quorumlog.metadata.levels import HOSTS, SUPPORTED
 from quorumlog.metadata.records import BrokerRecord, PartitionChange, Record
 from quorumlog.metadata.requests import (
     NOT_YET,
@@ -21,17 +19,9 @@ from quorumlog.metadata.requests import (
 )
 from tests.metadata.held import NO_DATA
 
+from .broker_requests import beat, fenced, registration
 from .conftest import ControllerOf
-from .given import image_of, state
-from .test_brokers import beat, fenced, registration
-
-COUNT = 10
-
-
-def wide(replicas: int = 3, *, min_isr: int = 2, level: int = SERVICES) -> Image:
-    """Each of three brokers leads every third partition."""
-    states = [state(tuple((number + step) % 3 + 1 for step in range(replicas)), partition=number) for number in range(COUNT)]
-    return replace(image_of(partitions=states, min_isr=min_isr), level=level)
+from .given import COUNT, wide
 
 
 def heartbeat(controller: Controller, node_id: int) -> BrokerHeartbeat:

@@ -10,7 +10,7 @@ from quorumlog.metadata.records import ResourceKind
 from quorumlog.metadata.requests import ConfigEntry, CreateTopics, NewTopic, PartitionAssignment
 from quorumlog.wire.errors import ClusterError
 from tests.metadata.given import uuid
-from tests.metadata.test_mirrors import EVENTS, WEST, alter, controller_of
+from tests.metadata.mirror_settings import EVENTS, WEST, alter, controller_of
 
 
 def controller_with(limits):

@@ -76,3 +76,19 @@ def read(cluster, topic, isolation="read_committed"):
                 elif one.error().code() == KafkaError._PARTITION_EOF:
                     unread.discard(one.partition())
     return sorted(found)
+
+
+def in_transaction(cluster, *topics):
+    producer = producer_of(cluster, **{"transactional.id": "till"})
+    producer.init_transactions(TIMEOUT_S)
+    producer.begin_transaction()
+    for topic in topics:
+        producer.produce(topic, "sold")
+    assert producer.flush(TIMEOUT_S) == 0
+    return producer
+
+
+def standby(cluster, source, *words, **options):
+    return run(
+        cluster, "mirror", "standby", "shop", "--source", source.bootstrap_servers, "--sync-interval", 0.1, *words, **options
+    )

@@ -9,7 +9,7 @@ from quorumlog.admin.mirrors import plan
 from quorumlog.admin.mirrors.ending import preview_failover
 from quorumlog.partitions.mirroring import PartitionMirror
 from quorumlog.partitions.partition import Partition
-from tests.mirror.operating import TIMEOUT_S, create, data, producer_of, run, values, wait_for, write
+from tests.mirror.operating import TIMEOUT_S, create, data, in_transaction, producer_of, run, values, wait_for, write
 from tests.support.waiting import wait_until
 
 ORDERS = TopicPartition("orders", 0)
@@ -20,16 +20,6 @@ def put(cluster, topic, **records):
     for key, value in records.items():
         producer.produce(topic, value, key)
         assert producer.flush(TIMEOUT_S) == 0
-
-
-def in_transaction(cluster, *topics):
-    producer = producer_of(cluster, **{"transactional.id": "till"})
-    producer.init_transactions(TIMEOUT_S)
-    producer.begin_transaction()
-    for topic in topics:
-        producer.produce(topic, "sold")
-    assert producer.flush(TIMEOUT_S) == 0
-    return producer
 
 
 def miss_a_tombstone(old, new):

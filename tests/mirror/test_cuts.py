@@ -6,8 +6,7 @@ from quorumlog.admin.configs import ALL_BROKERS
 from quorumlog.admin.mirrors.status import status_of
 from quorumlog.node.features.mirror.led import STOPPED_RETRY_S
 from quorumlog.wire.reports import TRANSACTION_CUT
-from tests.mirror.operating import TIMEOUT_S, acl, create, data, run, values, wait_for, write
-from tests.mirror.test_consistency import in_transaction
+from tests.mirror.operating import TIMEOUT_S, acl, create, data, in_transaction, run, values, wait_for, write
 from tests.support.waiting import wait_until
 
 

@@ -7,8 +7,7 @@ import pytest
 from quorumlog.admin.backup.create import TORN
 from quorumlog.admin.mirrors import ending
 from quorumlog.admin.mirrors.status import Copy, MirrorStatus, resource_of, status_of
-from tests.mirror.operating import TIMEOUT_S, data, run, wait_for, write
-from tests.mirror.test_standby import standby
+from tests.mirror.operating import TIMEOUT_S, data, run, standby, wait_for, write
 from tests.support.waiting import wait_until
 
 

@@ -19,17 +19,10 @@ from quorumlog.admin.subscriptions import control, stored
 from quorumlog.node.features.mirror.users import compare_users
 from quorumlog.wire.codes import ErrorCode
 from quorumlog.wire.cursor import TEXT_BYTES_MAX
-from tests.mirror.operating import TIMEOUT_S, acl, create, data, run, values, wait_for, write
-from tests.mirror.test_consistency import in_transaction
+from tests.mirror.operating import TIMEOUT_S, acl, create, data, in_transaction, run, standby, values, wait_for, write
 from tests.support.waiting import wait_until
 
 ORDERS = TopicPartition("orders", 0)
-
-
-def standby(cluster, source, *words, **options):
-    return run(
-        cluster, "mirror", "standby", "shop", "--source", source.bootstrap_servers, "--sync-interval", 0.1, *words, **options
-    )
 
 
 def is_ready(cluster):

@@ -166,3 +166,9 @@ def on_nodes(nodes, **settings):
         return lambda: run(main())
 
     return decorate
+
+
+async def skip(cluster: Cluster, time_ms: int) -> None:
+    for machine in cluster.values():
+        machine.clock.ahead_ms += time_ms
+    await asyncio.sleep(3)

@@ -9,7 +9,7 @@ from quorumlog.metadata.configs.setting import SettingType
 from quorumlog.metadata.configs.topic import TOPIC_SETTINGS
 from tests.fakes.virtual_time import run
 from tests.node.cluster import cluster_of
-from tests.node.test_log_levels import SET, alter
+from tests.node.logger_requests import SET, alter
 from tests.partitions.delays.stage import record
 
 NUMBERS = (SettingType.SHORT, SettingType.INT, SettingType.LONG, SettingType.DOUBLE)

@@ -14,18 +14,10 @@ from quorumlog.wire.codes import ApiKey, ErrorCode
 from quorumlog.wire.log_levels import DURATION
 from tests.fakes.virtual_time import run
 from tests.node.cluster import CLIENT, cluster_of, on_nodes
+from tests.node.logger_requests import APPEND, DELETE, LOGGERS, SET, alter
 from tests.partitions.delays.stage import record
 
-LOGGERS = 8
-SET, DELETE, APPEND = 0, 1, 2
 SENDER = "quorumlog.node.replication.sender"
-
-
-async def alter(machine, *changes, client=CLIENT, name=None, kind=LOGGERS, **options):
-    configs = [{"name": key, "config_operation": operation, "value": value} for key, operation, value in changes]
-    resource = {"resource_type": kind, "resource_name": name or str(machine.node_id), "configs": configs}
-    response = await machine.ask_as(client, ApiKey.INCREMENTAL_ALTER_CONFIGS, 1, {"resources": [resource], **options})
-    return response["responses"][0]["error_code"]
 
 
 async def levels(machine, *names, client=CLIENT):

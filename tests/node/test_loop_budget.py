@@ -10,7 +10,7 @@ from quorumlog.node.kafka.dispatch import EncodedResponse
 from quorumlog.node.loop_budget import TURN_S, Budgeted, LoopBudget
 from tests.fakes import virtual_time
 from tests.fakes.virtual_time import turns
-from tests.node.kafka.test_connection import ListenerHarness, request
+from tests.node.kafka.listener_harness import ListenerHarness, request
 
 CROWD, STEPS_IN_BUDGET = 200, 8
 STEPS_IN_TURN_MAX = 3 * (STEPS_IN_BUDGET + 1)  # new steps before and after the deferred ones

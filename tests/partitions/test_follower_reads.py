@@ -1,36 +1,15 @@
 """Consumers who read from a follower (KIP-392): what they get, when they are sent back to the leader, and whom a leader names."""
 
-from typing import Any
-
 import pytest
 
 from quorumlog.partitions.partition import Partition
-from quorumlog.partitions.results import ReadResult
 from quorumlog.wire.errors import ClusterError, ErrorCode
-from tests.partitions.stage import Host, joined, send, state_of
-
-TWO = (1, 2)
-
-
-def in_state(partition: Partition, *, epoch: int = 1, isr: tuple[int, ...] = TWO, change: int = 1) -> Partition:
-    """Led by node 1; each change of the state has its number."""
-    state = state_of(leader=1, leader_epoch=epoch, partition_epoch=change, isr=isr, replicas=TWO)
-    partition.apply_state(state, 0.0)
-    return partition
+from tests.partitions.follower_reads import in_state, read, take
+from tests.partitions.stage import Host, send, state_of
 
 
 def leader_and_follower() -> tuple[Partition, Partition]:
     return in_state(Host().open()), in_state(Host(node_id=2).open())
-
-
-def take(follower: Partition, leader: Partition, *, high_watermark: int, epoch: int = 1) -> None:
-    """What the leader sends: all that the follower lacks, and how far is committed."""
-    data = joined(leader.reader.read(follower.log_end_offset, max_bytes=1 << 20, up_to_end=True).buffers)
-    follower.follower.apply(epoch, data, high_watermark=high_watermark, log_start_offset=leader.log_start_offset, wall_ms=1000)
-
-
-def read(partition: Partition, offset: int, **how: Any) -> ReadResult:
-    return partition.reader.read(offset, max_bytes=1 << 20, from_follower=True, **how)
 
 
 def refusal(partition: Partition, offset: int, **how: int) -> ErrorCode:

@@ -8,8 +8,8 @@ import pytest
 from quorumlog.partitions.mirroring import MirrorDiverged, MirrorStopped, SourceBehind
 from quorumlog.wire.batches import DELETE_HORIZON, read_header
 from quorumlog.wire.records.rewriting import emptied, filler
+from tests.partitions.mirror_harness import COMPACTED, Mirror, at, plain
 from tests.partitions.stage import changed, stored
-from tests.partitions.test_mirroring import COMPACTED, Mirror, at, plain
 from tests.partitions.transactions import transactional
 
 WHOLE, THINNED = plain(0, b"a", b"b"), changed(plain(0, b"a"), last_offset_delta=1)

@@ -6,50 +6,15 @@ import pytest
 
 from quorumlog.partitions.delays.entries import DelayEntry, EntryType, Item, as_copied, build_entry
 from quorumlog.partitions.delays.schedule import Schedule
-from quorumlog.partitions.mirroring import ABSENCE_MS_MIN, HOLE_MAX, MirrorDiverged, MirrorStopped, PartitionMirror
+from quorumlog.partitions.mirroring import ABSENCE_MS_MIN, HOLE_MAX, MirrorDiverged, MirrorStopped
 from quorumlog.partitions.withheld import SPAN_S_MAX
 from quorumlog.wire.batches import CorruptBatch, read_header
 from quorumlog.wire.errors import ClusterError
 from quorumlog.wire.records.markers import Marker, build_marker
 from quorumlog.wire.records.rewriting import emptied
-from tests.partitions.stage import TINY, Host, batch_of, changed, send, stored
+from tests.partitions.mirror_harness import COMPACTED, Mirror, at, plain
+from tests.partitions.stage import TINY, batch_of, changed, send, stored
 from tests.partitions.transactions import end, transactional
-
-COMPACTED = replace(TINY, cleanup_policy="compact", delete_retention_ms=1)
-
-
-def at(offset, batch):
-    """As the source has it, in one of its own leader epochs."""
-    return changed(batch, base_offset=offset, leader_epoch=77)
-
-
-def plain(offset, *values):
-    return at(offset, batch_of(list(values)))
-
-
-class Mirror:
-    def __init__(self, config=TINY):
-        self.host = Host(config=config)
-        self.lead()
-
-    def lead(self, **state):
-        self.partition = self.host.leader(**state)
-        self.partition.apply_mirror("west")
-        self.copy = PartitionMirror(self.partition, 1000)
-
-    def restart(self, **state):
-        self.host.crash(power=False)
-        self.lead(**state)
-
-    def take(self, *batches, start=0, end=None, wall_ms=1000):
-        end = read_header(batches[-1]).next_offset if end is None else end
-        appended = self.copy.append_fetched(b"".join(batches), start=start, end=end, now=0.0, wall_ms=wall_ms)
-        self.host.flush(self.partition)
-        return appended
-
-    def shape(self):
-        """The base offset and the number of records of each batch."""
-        return [(offset, read_header(batch).record_count) for offset, _, batch in stored(self.partition)]
 
 
 def test_batches_keep_their_offsets_and_bytes_and_holes_are_filled():

@@ -8,8 +8,8 @@ from quorumlog.metadata.configs.topic import TopicConfig
 from quorumlog.partitions.page_cache import KEPT_BYTES, RELEASED_BYTES_MIN
 from quorumlog.partitions.partition import PartitionSettings
 from tests.fakes.disk import SimFile
+from tests.partitions.follower_reads import in_state, read, take
 from tests.partitions.stage import Host, send
-from tests.partitions.test_follower_reads import in_state, read, take
 
 MUCH = KEPT_BYTES + RELEASED_BYTES_MIN
 CONFIG = TopicConfig(segment_bytes=3 * MUCH)

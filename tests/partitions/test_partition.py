@@ -22,6 +22,7 @@ from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.records.compression import Compression, compress
 from quorumlog.wire.records.record import Record, build_batch, with_crc
 from tests.partitions.appending import inspect_and_append
+from tests.partitions.roles import fetch, follow, followed, leading
 from tests.partitions.searching import at_once
 from tests.partitions.stage import TINY, TOPIC_ID, Host, batch_of, changed, joined, send, state_of, stored
 
@@ -334,34 +335,6 @@ def test_flush_policy_of_the_operating_system_acknowledges_at_once() -> None:
     assert partition.flushes.is_due
     host.flush(partition)
     assert not partition.flushes.is_due
-
-
-def followed(host: Host, *, leader_epoch: int = 1, partition_epoch: int = 1) -> Partition:
-    partition = host.open()
-    follow(partition, leader_epoch=leader_epoch, partition_epoch=partition_epoch)
-    return partition
-
-
-def follow(partition: Partition, *, leader_epoch: int, partition_epoch: int) -> None:
-    state = state_of(leader=1, leader_epoch=leader_epoch, partition_epoch=partition_epoch, isr=(1,), replicas=(1, 2))
-    partition.apply_state(state, 0.0)
-
-
-def leading(host: Host) -> Partition:
-    partition = host.open()
-    partition.apply_state(state_of(leader=1, leader_epoch=1, partition_epoch=1, isr=(1,), replicas=(1, 2)), 0.0)
-    return partition
-
-
-def fetch(follower: Partition, leader: Partition, *, max_bytes: int = 1 << 20) -> None:
-    result = leader.reader.read(follower.follower.position().fetch_offset, max_bytes=max_bytes, up_to_end=True)
-    follower.follower.apply(
-        leader.leader_epoch,
-        joined(result.buffers),
-        high_watermark=result.high_watermark,
-        log_start_offset=result.log_start_offset,
-        wall_ms=1000,
-    )
 
 
 def test_follower_stores_the_leaders_bytes() -> None:

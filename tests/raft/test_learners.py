@@ -12,6 +12,7 @@ from quorumlog.raft.journal import ADMITTED, NO_OP, _entry_value, _parse_entry
 from quorumlog.raft.recovery import admit_disks, stored_voter
 from quorumlog.raft.voter_configuration import VoterConfiguration
 from tests.raft.cluster import Cluster, journal_of
+from tests.raft.lagging_voter import written_without
 
 
 def storages(cluster: Cluster, voter: int) -> dict[int, str]:
@@ -21,22 +22,6 @@ def storages(cluster: Cluster, voter: int) -> dict[int, str]:
 
 def lack(cluster: Cluster, voter: int) -> str:
     return cluster.nodes[voter].status().unadmitted_reason or ""
-
-
-def written_without(absent: int, *, strangers: bool = False) -> Cluster:
-    """Three voters that have begun; the absent one was stopped before "precious" was committed. Nobody runs."""
-    cluster = Cluster(strangers=strangers).start_all()
-    cluster.run(3.0)
-    assert len(cluster.leaders()) == 1
-    cluster.kill(absent)
-    cluster.run(3.0)
-    (leader,) = cluster.leaders()
-    outcome = cluster.propose(leader, "precious")
-    cluster.run(1.0)
-    assert [one.name for one in outcome] == ["COMMITTED"]
-    for voter in cluster.running():
-        cluster.kill(voter)
-    return cluster
 
 
 def test_a_new_cluster_begins_when_all_voters_have_met() -> None:

@@ -18,7 +18,7 @@ import yaml
 
 from quorumlog.local.processes import spawn
 from quorumlog.testing import Controls
-from tests.node.telemetry.test_monitoring import RULES
+from tests.node.telemetry.alert_rules import RULES
 from tests.streams.pipelines.workers import free_port
 from tests.support.waiting import wait_until
 

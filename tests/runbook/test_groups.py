@@ -9,7 +9,7 @@ from confluent_kafka import AcknowledgeType, Consumer
 from quorumlog.admin import Admin, TopicPartition
 from quorumlog.node.features.lag.feature import READERS_MAX
 from quorumlog.testing import LocalCluster
-from tests.cli.test_share_groups import receive, worker
+from tests.cli.share_group import receive, worker
 from tests.runbook.stage import SCENARIO, commit, values_of
 from tests.support.waiting import wait_until
 

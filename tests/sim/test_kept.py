@@ -7,7 +7,7 @@ import pytest
 from tests.sim import kept
 from tests.sim.run import DRAWINGS
 
-from .test_seeds import failures, simulate
+from .command import failures, simulate
 
 PARTS = 4  # on a slow and busy machine, all plans together exceed the timeout of one command
 

@@ -1,38 +1,18 @@
 """The simulator as a test: some seeds, each a cluster of its own with faults of its own; and runs that can be repeated."""
 
-import json
 import subprocess
 import sys
 from typing import Any
 
 import pytest
 
+from tests.sim.command import COMMAND_TIMEOUT_S, failures, simulate
 from tests.sim.run import DRAWINGS, run_seed
 from tests.sorting import slow_except
 
-COMMAND_TIMEOUT_S = 300
 QUICK_WORKLOADS = ("dedup", "delays", "groups", "mirror", "sick", "tenants", "transactions")
 CHEAP_SEEDS = {"delays": 4, "everything": 7, "transactions": 7}  # their seed 1 draws five nodes, and takes several times as long
 pytestmark = pytest.mark.timeout(COMMAND_TIMEOUT_S + 20)
-
-
-def simulate(*arguments: str) -> dict[str, Any]:
-    """The command on all cores; its verdict, also if seeds failed."""
-    done = subprocess.run(
-        [sys.executable, "-m", "tests.sim", *arguments, "--output", "json"],
-        capture_output=True,
-        text=True,
-        timeout=COMMAND_TIMEOUT_S,
-        check=False,
-    )
-    assert done.stdout
-    verdict: dict[str, Any] = json.loads(done.stdout)
-    assert (done.returncode == 0) == (not verdict["failed"])
-    return verdict
-
-
-def failures(verdict: dict[str, Any]) -> list[str]:
-    return [f"seed {failed['seed']}: {failed['failure']}" for failed in verdict["failed"]]
 
 
 def check(seeds: str, workload: str) -> dict[str, Any]:

@@ -8,13 +8,16 @@ from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, Producer, To
 from quorumlog.admin import Admin
 from quorumlog.admin.tiers import read_tiers
 from quorumlog.host.objects import NoSuchObject
+from quorumlog.metadata.access.entries import Acl
 from quorumlog.partitions.remote.backup import decode_backup
 from quorumlog.testing import MemoryObjects
+from quorumlog.wire.acls import Operation, PatternType, Permission, ResourceType
 from tests.support.waiting import wait_until
 
 TIMEOUT_S = 90
 QUICK = {"remote_upload_interval_ms": 100, "remote_check_interval_ms": 50, "retention_check_interval_ms": 100}
 TIERED = {"remote.storage.enable": "true", "retention.ms": "-1", "local.retention.ms": "1"}
+RULE = Acl(ResourceType.TOPIC, PatternType.LITERAL, "orders", "User:ann", "*", Operation.READ, Permission.ALLOW)
 
 
 def write(cluster, topic, pairs, **options):
@@ -74,3 +77,25 @@ def is_backed_up(admin: Admin, store, topic):
     found = admin.topics.describe(topic)
     ends = admin.topics.watermarks(found.places())
     return all(asyncio.run(end_of(f"backups/{found.id.hex}/{place.partition}")) == end for place, (_, end) in ends.items())
+
+
+def copy_of(store, marker):
+    """When the metadata has this text."""
+    wait_until(
+        lambda: any(marker in data for key, data in dict(store.objects).items() if "metadata/" in key),
+        "the metadata",
+        timeout_s=TIMEOUT_S,
+    )
+    old = MemoryObjects()
+    old.objects = dict(store.objects)
+    return old
+
+
+def transaction(cluster, name, *topics):
+    producer = Producer({"bootstrap.servers": cluster.bootstrap_servers, "transactional.id": name, "linger.ms": 0})
+    producer.init_transactions(TIMEOUT_S)
+    producer.begin_transaction()
+    for topic in topics:
+        producer.produce(topic, name.encode() * 300, b"key 1", partition=0)
+    assert producer.flush(TIMEOUT_S) == 0
+    return producer

@@ -9,8 +9,7 @@ from tests.cli.conftest import run
 from tests.fakes import virtual_time
 from tests.mirror import operating
 from tests.node.recovery.disaster import restored
-from tests.tiering.shop import TIERED, TIMEOUT_S, read, write
-from tests.tiering.test_restore import transaction
+from tests.tiering.shop import TIERED, TIMEOUT_S, read, transaction, write
 
 __all__ = ["run"]
 

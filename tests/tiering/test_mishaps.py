@@ -22,21 +22,9 @@ from quorumlog.partitions.remote.backup import METADATA_MAGIC
 from quorumlog.partitions.remote.sealed import verify_and_strip_seal
 from quorumlog.testing import Cluster, MemoryObjects
 from tests.support.waiting import wait_until
-from tests.tiering.shop import QUICK, TIERED, TIMEOUT_S, is_backed_up, read, wait_uploaded, write
+from tests.tiering.shop import QUICK, TIERED, TIMEOUT_S, copy_of, is_backed_up, read, wait_uploaded, write
 
 JOBS = TopicPartition("jobs", 0)
-
-
-def copy_of(store, marker):
-    """When the metadata has this text."""
-    wait_until(
-        lambda: any(marker in data for key, data in dict(store.objects).items() if "metadata/" in key),
-        "the metadata",
-        timeout_s=TIMEOUT_S,
-    )
-    old = MemoryObjects()
-    old.objects = dict(store.objects)
-    return old
 
 
 def register(cluster, name):

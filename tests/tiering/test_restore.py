@@ -10,7 +10,6 @@ from datetime import timedelta
 
 import pytest
 from click.testing import CliRunner
-from confluent_kafka import Producer
 
 from quorumlog.admin import Admin, TopicPartition
 from quorumlog.admin.configs import Resource
@@ -20,20 +19,17 @@ from quorumlog.host.object_directory import DirectoryObjects
 from quorumlog.host.objects import ObjectStoreError
 from quorumlog.local.certificates import make_certificates, node_pair
 from quorumlog.local.memory.storage import Medium, MemoryDisk, MemoryStore
-from quorumlog.metadata.access.entries import Acl
 from quorumlog.node.__main__ import main
 from quorumlog.node.config import load_config
 from quorumlog.node.recovery import completion, restoration
 from quorumlog.node.recovery.report import RestoreReport
 from quorumlog.testing import Cluster, LocalClusterError, MemoryObjects, ObjectFaults
-from quorumlog.wire.acls import Operation, PatternType, Permission, ResourceType
 from tests.fakes.s3 import FakeS3, serving
 from tests.sorting import slow_except
 from tests.support.waiting import wait_until
-from tests.tiering.shop import QUICK, TIERED, TIMEOUT_S, is_backed_up, read, wait_uploaded, write
+from tests.tiering.shop import QUICK, RULE, TIERED, TIMEOUT_S, is_backed_up, read, transaction, wait_uploaded, write
 
 SETTINGS = {**QUICK, "remote_object_bytes": 1000, "authorization": "none"}
-RULE = Acl(ResourceType.TOPIC, PatternType.LITERAL, "orders", "User:ann", "*", Operation.READ, Permission.ALLOW)
 ORDERS, PRICES, SCRATCH = (TopicPartition(name, 0) for name in ("orders", "prices", "scratch"))
 HOUR_MS = 3_600_000
 
@@ -53,16 +49,6 @@ class Lost:
 
     def keys(self, topic, kind):
         return sorted(key for key in self.objects if self.ids[topic] in key and kind in key)
-
-
-def transaction(cluster, name, *topics):
-    producer = Producer({"bootstrap.servers": cluster.bootstrap_servers, "transactional.id": name, "linger.ms": 0})
-    producer.init_transactions(TIMEOUT_S)
-    producer.begin_transaction()
-    for topic in topics:
-        producer.produce(topic, name.encode() * 300, b"key 1", partition=0)
-    assert producer.flush(TIMEOUT_S) == 0
-    return producer
 
 
 def contents(cluster, topic):

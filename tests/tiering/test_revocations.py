@@ -4,9 +4,7 @@ import pytest
 
 from quorumlog.admin import Admin
 from quorumlog.testing import Cluster, MemoryObjects
-from tests.tiering.shop import QUICK, TIERED
-from tests.tiering.test_mishaps import copy_of
-from tests.tiering.test_restore import RULE
+from tests.tiering.shop import QUICK, RULE, TIERED, copy_of
 
 SETTINGS = {**QUICK, "remote_upload_interval_ms": 3_600_000, "authorization": "none"}
 

@@ -9,7 +9,7 @@ from celery import Celery
 from quorumlog.admin import Admin, TopicPartition
 from quorumlog.admin.mirrors.status import resource_of, status_of
 from quorumlog.testing import LocalCluster
-from tests.clients.jobs.test_celery import worker
+from tests.clients.jobs.processes import worker
 from tests.mirror.operating import TIMEOUT_S, run, values, write
 from tests.support.waiting import wait_until
 

@@ -16,8 +16,8 @@ from quorumlog.wire.batches import iterate_headers
 from tests.cluster.segments import segment_files
 from tests.support.events import EventProducer, create_topic, judge, made_up, numbered, read_all
 
+from .feature_level import features
 from .released import RELEASES, WORKING_TREE, Program, install, running
-from .test_upgrade import features
 
 pytestmark = [pytest.mark.process, pytest.mark.slow, pytest.mark.timeout(600)]
 

@@ -13,17 +13,15 @@ from typing import TypeVar
 import confluent_kafka
 import kafka
 import pytest
-from click.testing import CliRunner
 from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, ResourceType
 
-from quorumlog.cli.main import quorumlog
 from quorumlog.local.cluster import LocalProcesses, quoted_log
 from quorumlog.local.controls import TEST_SETTINGS
 from quorumlog.local.layout import ReservedPorts
 from tests.cluster.leaders import wait_in_sync
 from tests.support.events import EventProducer, create_topic, judge, made_up, numbered, read_all
-from tests.support.waiting import wait_until
 
+from .feature_level import PATIENCE_S, features
 from .released import RELEASES, Program
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
@@ -32,7 +30,6 @@ Result = TypeVar("Result")
 
 NODES = (1, 2, 3)
 EVENTS_PER_S = 200
-PATIENCE_S = 180  # of one step; a busy machine is not what is judged
 SETTINGS = {
     **{key: str(value) for key, value in TEST_SETTINGS.items()},
     "snapshot_every_entries": "20",  # few, so that a node of one version also reads snapshots of the other one
@@ -75,17 +72,6 @@ class Cluster:
         features(self.bootstrap_servers, "upgrade")
         self._administer("newest-level")
         features(self.bootstrap_servers, "downgrade", str(held))
-
-
-def features(bootstrap: str, *words: str) -> None:
-    """`quorumlog features`, which a busy controller may refuse at first."""
-
-    def succeeds() -> bool:
-        result = CliRunner().invoke(quorumlog, ["features", *words, "--yes", "--bootstrap-server", bootstrap])
-        assert result.exit_code == 0, result.output
-        return True
-
-    wait_until(succeeds, f"features {words}", timeout_s=PATIENCE_S, pause_s=1, retry_on=AssertionError)
 
 
 def controller_of(bootstrap: str) -> int:

@@ -8,6 +8,7 @@ from playwright.sync_api import expect
 from quorumlog.admin import ErrorCode, Refused
 from tests.web.browsing import MARKUP
 from tests.web.conftest import PASSWORD
+from tests.web.forms import confirm, fill, press
 from tests.web.transacting import LARGE, enlarge_producer_ids, forget, open_transaction
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
@@ -17,20 +18,6 @@ ID = {"name": "id", "type": "long", "doc": MARKUP, "default": 9007199254740993}
 
 def record(*fields):
     return json.dumps({"type": "record", "name": "Order", "fields": list(fields)}, indent=2)
-
-
-def press(where, name):
-    where.get_by_role("button", name=name, exact=True).click()
-
-
-def fill(where, **values):
-    for label, value in values.items():
-        where.get_by_label(label.replace("_", " "), exact=True).fill(value)
-
-
-def confirm(page, name):
-    press(page.get_by_role("dialog"), name)
-    expect(page.get_by_role("dialog")).to_have_count(0)
 
 
 def test_a_schema_is_checked_registered_compared_and_deleted(api, browse):

@@ -3,7 +3,7 @@
 import pytest
 from playwright.sync_api import expect
 
-from tests.cli.test_delays import ENABLED, HOUR, send
+from tests.cli.delayed_records import ENABLED, HOUR, send
 from tests.web.browsing import MARKUP
 
 

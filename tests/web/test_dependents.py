@@ -4,8 +4,8 @@ import pytest
 from playwright.sync_api import expect
 
 from quorumlog.admin import Servers
-from tests.cli.test_dependents import run, used  # noqa: F401 (a fixture)
-from tests.web.test_access_pages import fill, press
+from tests.cli.used_cluster import run, used  # noqa: F401 (a fixture)
+from tests.web.forms import fill, press
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
 

@@ -8,7 +8,7 @@ import pytest
 from quorumlog.admin import Admin
 from quorumlog.web.console.api.records.internal import internal_json
 from tests.cluster.streams_group import start_application
-from tests.coordinators.streams.test_records import KAFKA
+from tests.coordinators.streams.kafka_records import KAFKA
 from tests.support.waiting import wait_until
 from tests.web.shop import HUGE, member, write
 from tests.web.transacting import open_transaction

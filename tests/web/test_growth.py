@@ -4,8 +4,8 @@ import pytest
 from playwright.sync_api import expect
 
 from quorumlog.admin import Admin
-from tests.cli.test_grow import KEYS, send
-from tests.web.test_topics_pages import press
+from tests.cli.keyed_records import KEYS, send
+from tests.web.forms import press
 
 
 @pytest.mark.slow

@@ -21,7 +21,7 @@ from quorumlog.cli.main import quorumlog
 from quorumlog.testing import Cluster
 from quorumlog.web.console.api.common import STREAMS_MAX
 from quorumlog.web.console.api.records import exporting, selection
-from tests.admin.test_headers import Latin1
+from tests.admin.latin1 import Latin1
 from tests.web.conftest import Api
 from tests.web.producing import BIG, filled, produce, register
 

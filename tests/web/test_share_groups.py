@@ -3,7 +3,7 @@
 import pytest
 from playwright.sync_api import expect
 
-from tests.cli.test_share_groups import fill, receive, worker
+from tests.cli.share_group import fill, receive, worker
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(300)]
 

@@ -5,29 +5,20 @@ from collections.abc import Callable
 
 import httpx2
 import pytest
-from click.testing import CliRunner
 from confluent_kafka import KafkaError, Producer
 from playwright.sync_api import expect
 
 from quorumlog.admin import Admin, AdminError, Security, Servers
-from quorumlog.cli.main import quorumlog
 from quorumlog.node.telemetry.declared import METRICS
 from quorumlog.testing import Cluster, MemoryObjects
+from tests.cli.tenant_access import OPEN, login, run
 from tests.cluster.listeners import ListenersCluster, cluster_with
 from tests.support.waiting import wait_until
 from tests.tiering.shop import QUICK, TIERED, wait_uploaded, write
 from tests.web.conftest import PASSWORD, Api
-from tests.web.test_access_pages import confirm, fill, press
+from tests.web.forms import confirm, fill, press
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
-
-OPEN = {"allow_everyone_if_no_acl_found": True, "super_users": "User:admin;User:ANONYMOUS"}
-
-
-def run(servers, words, status=0):
-    result = CliRunner().invoke(quorumlog, [*words.split(), "--bootstrap-server", servers], catch_exceptions=False)
-    assert result.exit_code == status, result.output
-    return result.output
 
 
 @pytest.fixture(scope="module")
@@ -47,11 +38,6 @@ def shared(tmp_path_factory):
                 admin.topics.create(topic)
         cluster.servers = Servers(cluster.bootstrap("SECURED"), Security("SASL_PLAINTEXT"))
         yield cluster
-
-
-def login(cluster, user):
-    sasl = {"security.protocol": "SASL_PLAINTEXT", "sasl.mechanism": "SCRAM-SHA-256", "sasl.password": PASSWORD}
-    return {"bootstrap.servers": cluster.bootstrap("SECURED"), "sasl.username": user, **sasl}
 
 
 def test_the_commands_show_usage_and_name_what_is_wrong(shared):

@@ -6,6 +6,7 @@ from playwright.sync_api import expect
 from quorumlog.admin import Admin
 from tests.web.browsing import MARKUP
 from tests.web.conftest import PASSWORD
+from tests.web.forms import press
 from tests.web.shop import HUGE, let_ann_describe, member, write, write_orders
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(300)]
@@ -15,11 +16,6 @@ pytestmark = [pytest.mark.slow, pytest.mark.timeout(300)]
 def admin(cluster):
     with Admin(cluster.bootstrap_servers) as admin:
         yield admin
-
-
-def press(scope, *labels):
-    for label in labels:
-        scope.get_by_role("button", name=label, exact=True).click()
 
 
 def test_a_topic_is_created_changed_and_deleted(browse, api, admin):

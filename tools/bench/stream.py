@@ -27,8 +27,8 @@ from quorumlog.host.malloc import tune_malloc
 from quorumlog.host.ports import PeerStream
 from quorumlog.host.rpc.calls import open_channel
 from tests.host.certificates import make_authority
-from tests.host.rpc.test_grpcio import grpcio_node
-from tests.host.test_grpc_peers import CLUSTER, LOOPBACK, Credentials, pair
+from tests.host.echo_peers import CLUSTER, LOOPBACK, Credentials, pair
+from tests.host.rpc.grpcio_server import grpcio_node
 
 COUNTS = {1 << 10: 2000, 1 << 20: 100}  # of messages, by their size
 ACKNOWLEDGMENT = bytes(16)

@@ -14,7 +14,7 @@ from quorumlog.admin.retry import poll
 from quorumlog.admin.sharing.locked import release
 from quorumlog.testing import Cluster
 from tests.admin.situations.stage import SituationBuilder
-from tests.cli.test_share_groups import run
+from tests.cli.share_group import run
 
 pytestmark = pytest.mark.slow
 DELAYED = {"deliver-after-ms": "3600000"}

@@ -11,8 +11,7 @@ from hypothesis import strategies as st
 
 from quorumlog.chaos.errors import ChaosError
 from quorumlog.chaos.leaders import LeaderLog
-from quorumlog.chaos.messages import LeaderChange, LoadPlan, Outage, Survey
-from quorumlog.chaos.plan import Plan
+from quorumlog.chaos.messages import LeaderChange, Outage
 from quorumlog.chaos.report import report_page
 from quorumlog.chaos.result import Course, Injected, judge
 from quorumlog.chaos.tally import tally
@@ -20,12 +19,9 @@ from quorumlog.chaos.targets.commands import commands_target
 from quorumlog.chaos.targets.target import FAULTS
 from quorumlog.checker.operations import Operation, Outcome, Poll, Send
 from quorumlog.cli.chaos import chaos
+from tests.chaos.command.sample_plan import CLUSTER, LOAD, PLAN, TARGET
 
 KEY = "run-records-0"
-LOAD = LoadPlan("run", 7, 1, 3, 100, "all", {})
-CLUSTER = Survey("ours", {node: f"node-{node}.invalid:9092" for node in (1, 2, 3)}, [1, 2, 3], "", [], [])
-TARGET = commands_target(CLUSTER.addresses, stop="stop {node}", start="start {host} ${node}")
-PLAN = Plan(CLUSTER, LOAD, TARGET, ["stop"], 60, 10, 60)
 COURSE = Course(0, 20, [Injected("kill", (1,), 1, 5)], [Outage(1, 2, 4)])
 
 

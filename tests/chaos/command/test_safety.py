@@ -18,7 +18,7 @@ from quorumlog.chaos.targets import helm
 from quorumlog.chaos.targets.commands import commands_target
 from quorumlog.local.kubernetes.release import External, Release
 
-from .test_result import CLUSTER, PLAN
+from .sample_plan import CLUSTER, PLAN
 
 
 @pytest.mark.parametrize(

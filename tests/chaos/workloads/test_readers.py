@@ -2,69 +2,18 @@
 
 import random
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from pathlib import Path
 
 import pytest
 
 from quorumlog.chaos.load import readers
-from quorumlog.chaos.load.consuming import Read
 from quorumlog.chaos.load.ledger import Ledger
 from quorumlog.chaos.load.readers import Reader
 from quorumlog.chaos.load.values import name_in, seal
 from quorumlog.checker.history import HistoryWriter, Operation, Poll, read_history
+from tests.chaos.workloads.fake_log import FakeLog
 from tests.support.waiting import wait_until
-
-
-class FakeLog:
-    """Two partitions that consumers read from."""
-
-    def __init__(self) -> None:
-        self.records: dict[int, list[bytes]] = {0: [], 1: []}
-        self.ends_told: dict[int, int] | None = None
-        self.connections = 0
-        self.failing = 0
-        """So many of the next polls raise."""
-
-    def grow(self, count: int) -> None:
-        for partition, values in self.records.items():
-            values += [seal(f"p{partition}-{len(values) + number}", None, b"body") for number in range(count)]
-
-    def lose_one(self) -> None:
-        self.records[0].pop()
-
-    def connect(self) -> "FakeConsumer":
-        self.connections += 1
-        return FakeConsumer(self)
-
-
-class FakeConsumer:
-    def __init__(self, log: FakeLog) -> None:
-        self._log = log
-        self._positions: dict[int, int] = {}
-
-    def assign(self, offsets: Mapping[int, int]) -> None:
-        self._positions = dict(offsets)
-
-    def poll(self, timeout_s: float) -> dict[int, list[Read]]:
-        time.sleep(0.001)
-        if self._log.failing > 0:
-            self._log.failing -= 1
-            raise ConnectionError("nobody is there")
-        found: dict[int, list[Read]] = {}
-        for partition, position in self._positions.items():
-            values = self._log.records[partition][position : position + 7]
-            if values:
-                found[partition] = [(position + index, None, value) for index, value in enumerate(values)]
-                self._positions[partition] += len(values)
-        return found
-
-    def ends(self, partitions: list[int], timeout_s: float) -> dict[int, int]:
-        told = self._log.ends_told
-        return {partition: len(self._log.records[partition]) for partition in partitions} if told is None else told
-
-    def close(self) -> None:
-        pass
 
 
 class ReaderHarness:

@@ -15,7 +15,7 @@ from quorumlog.chaos.load.transactors import Transactor
 from quorumlog.checker.history import HistoryWriter, Operation, Outcome, Poll, Send, read_history
 from tests.support.waiting import wait_until
 
-from .test_readers import FakeConsumer, FakeLog
+from .fake_log import FakeConsumer, FakeLog
 
 
 class FakeId:

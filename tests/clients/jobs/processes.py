@@ -19,3 +19,14 @@ def worker_process(module: str, *arguments: str, log: Path) -> Iterator[subproce
         finally:
             with suppress(ProcessLookupError):
                 os.killpg(process.pid, signal.SIGKILL)
+
+
+@contextmanager
+def worker(url, directory, pool):
+    command = [sys.executable, "-m", "celery", "-A", "shop", "-b", url, "worker", "-c", "2", "-P", pool, "-n", f"{pool}@test"]
+    with subprocess.Popen(command, cwd=directory, start_new_session=True) as process:
+        try:
+            yield process
+        finally:
+            with suppress(ProcessLookupError):
+                os.killpg(process.pid, signal.SIGKILL)

@@ -1,17 +1,12 @@
 """A Celery application that imports nothing of quorumlog, with real workers."""
 
-import os
-import signal
-import subprocess
-import sys
-from contextlib import contextmanager, suppress
-
 import pytest
 from celery import Celery, group
 
 from tests.support.waiting import wait_until
 
-from .test_workers import WAIT_S
+from .processes import worker
+from .receiving import WAIT_S
 
 APPLICATION = """
 import pathlib, time
@@ -36,17 +31,6 @@ def hang_once(self):
         time.sleep(3600)
     return "again"
 """
-
-
-@contextmanager
-def worker(url, directory, pool):
-    command = [sys.executable, "-m", "celery", "-A", "shop", "-b", url, "worker", "-c", "2", "-P", pool, "-n", f"{pool}@test"]
-    with subprocess.Popen(command, cwd=directory, start_new_session=True) as process:
-        try:
-            yield process
-        finally:
-            with suppress(ProcessLookupError):
-                os.killpg(process.pid, signal.SIGKILL)
 
 
 @pytest.mark.slow

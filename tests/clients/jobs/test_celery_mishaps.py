@@ -11,7 +11,7 @@ from quorumlog.admin.errors import Unavailable
 from quorumlog.clients.celery.errors import as_kombu_errors
 from quorumlog.testing import Cluster
 
-from .test_kombu import receive
+from .receiving import receive
 
 
 @pytest.fixture(scope="module")

@@ -13,20 +13,12 @@ from quorumlog.clients.celery.routing import Binding
 from quorumlog.clients.celery.url import parse_url
 from tests.support.waiting import wait_until
 
-from .test_workers import WAIT_S
+from .receiving import WAIT_S, receive
 
 
 @pytest.fixture
 def url(cluster, name):
     return f"quorumlog://{cluster.bootstrap_servers}/{name}"
-
-
-def receive(connection, queue, count=1, **options):
-    messages = []
-    with connection.Consumer([queue], on_message=messages.append, **options):
-        while len(messages) < count:
-            connection.drain_events(timeout=WAIT_S)
-    return messages
 
 
 def test_a_url_has_hosts_a_login_a_prefix_and_properties():

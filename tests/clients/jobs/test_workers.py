@@ -15,9 +15,8 @@ from quorumlog.admin import Admin, InvalidInput, NotFound
 from quorumlog.admin.records.letters import read_letters
 from quorumlog.clients import jobs
 from quorumlog.testing import Cluster
+from tests.clients.jobs.receiving import WAIT_S
 from tests.support.waiting import wait_until
-
-WAIT_S = 40
 
 
 @contextmanager

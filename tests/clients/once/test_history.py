@@ -16,7 +16,7 @@ from quorumlog.clients import once
 from quorumlog.clients.histories import outcomes_of
 from quorumlog.clients.once.async_settings import servers_of
 from quorumlog.testing import Cluster, MemoryObjects
-from tests.admin.test_admin_logins import ALICE, secured
+from tests.admin.secured_cluster import ALICE, secured
 from tests.support.losing import Fragile, fail_over, promote, restored, send, transact
 from tests.tiering.shop import QUICK, TIERED
 

@@ -9,7 +9,7 @@ from quorumlog.admin.diagnosis.health import check_health
 from quorumlog.testing import Cluster
 from quorumlog.web.gateway.push import AllowList, Pusher, reports
 from tests.gateway.push.receivers import LOOPBACK, resolve
-from tests.gateway.push.test_delivery import Trial
+from tests.gateway.push.trial import Trial
 
 
 @pytest.mark.slow

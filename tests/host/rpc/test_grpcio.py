@@ -2,9 +2,7 @@
 
 import asyncio
 import random
-from collections.abc import AsyncIterator, Awaitable, Callable
-from contextlib import asynccontextmanager
-from typing import Any
+from collections.abc import Awaitable, Callable
 
 import grpc
 import pytest
@@ -15,7 +13,8 @@ from quorumlog.host.ports import PeerGone
 from quorumlog.host.rpc.calls import open_channel
 from quorumlog.host.rpc.http2 import WINDOW_BYTES
 from tests.host.certificates import make_authority
-from tests.host.test_grpc_peers import CLUSTER, LOOPBACK, Credentials, pair, serving
+from tests.host.echo_peers import CLUSTER, LOOPBACK, Credentials, pair, serving
+from tests.host.rpc.grpcio_server import grpcio_node
 
 SIZES = [0, 1, 70_000, 3 * WINDOW_BYTES, *[100] * 200, 1 << 20]
 TIMEOUT_S = 30.0
@@ -44,33 +43,6 @@ async def check_echo(send: Callable[[bytes], Awaitable[None]], receive: Callable
     async with asyncio.timeout(TIMEOUT_S), asyncio.TaskGroup() as tasks:
         tasks.create_task(send_all())
         assert [await receive() for _ in sent] == sent
-
-
-async def echo(requests: AsyncIterator[bytes], context: Any) -> None:
-    hello = Hello.from_metadata(context.invocation_metadata())
-    await context.send_initial_metadata(Hello(hello.cluster_id, 2, hello.source).to_metadata())
-    async for message in requests:
-        if message == b"fail":
-            await context.abort(grpc.StatusCode.INTERNAL, "on request")
-        await context.write(message)
-
-
-@asynccontextmanager
-async def grpcio_node(credentials: Credentials, serve: Callable[..., Awaitable[None]] = echo) -> AsyncIterator[int]:
-    """The port of a node 2 that serves the stream `echo`."""
-    server = grpc.aio.server(options=[("grpc.max_receive_message_length", -1), ("grpc.http2.max_ping_strikes", 0)])
-    methods: dict[str, Any] = {"echo": grpc.stream_stream_rpc_method_handler(serve)}
-    server.add_generic_rpc_handlers([grpc.method_handlers_generic_handler("quorumlog.Peer", methods)])
-    if credentials is None:
-        port = server.add_insecure_port(f"{LOOPBACK}:0")
-    else:
-        identity = grpc.ssl_server_credentials([(credentials.key_pem, credentials.certificate_pem)], credentials.ca_pem, True)
-        port = server.add_secure_port(f"{LOOPBACK}:0", identity)
-    await server.start()
-    try:
-        yield port
-    finally:
-        await server.stop(0)
 
 
 def test_grpcio_opens_a_stream_to_a_node(credentials: list[Credentials]) -> None:

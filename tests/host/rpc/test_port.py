@@ -14,7 +14,7 @@ from quorumlog.host.rpc import frames, link, port
 from quorumlog.host.rpc.http2 import GOAWAY_HEAD, PREFACE, Http2
 from quorumlog.host.rpc.link import JOINED_BYTES_MAX, with_small_joined
 from tests.host.certificates import make_authority
-from tests.host.test_grpc_peers import CLUSTER, check_healthy, pair
+from tests.host.echo_peers import CLUSTER, check_healthy, pair
 
 
 async def wait_closed(reader: asyncio.StreamReader) -> None:

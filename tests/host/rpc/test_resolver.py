@@ -9,7 +9,7 @@ import pytest
 from quorumlog.host.loop import run
 from quorumlog.host.ports import PeerGone
 from tests.host.certificates import make_authority
-from tests.host.test_grpc_peers import CLUSTER, LOOPBACK, pair
+from tests.host.echo_peers import CLUSTER, LOOPBACK, pair
 
 
 @pytest.mark.needs("loopbacks")

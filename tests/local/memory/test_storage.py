@@ -11,8 +11,7 @@ from quorumlog.host.ports import StorageError, WriteBatch
 from quorumlog.local.memory.storage import Medium, MemoryDisk, MemoryStore
 from tests.fakes.disk import SimDisk
 from tests.fakes.store import SimStore
-from tests.host.test_disk import STEPS, perform
-from tests.host.test_store import KEYS, OPERATIONS
+from tests.host.storage_operations import KEYS, OPERATIONS, STEPS, perform
 
 
 @settings(max_examples=40, derandomize=True)

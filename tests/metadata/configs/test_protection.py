@@ -3,34 +3,15 @@
 import pytest
 
 from quorumlog.metadata import requests
-from quorumlog.metadata.configs.alter import alter_configs
 from quorumlog.metadata.configs.topic import ALLOW_UNSAFE
-from quorumlog.metadata.draft import ControllerConfig, Draft
-from quorumlog.metadata.records import ResourceKind
-from quorumlog.metadata.requests import ConfigChange, ConfigEntry, ConfigOperation, NewTopic, ResourceChanges, TopicReference
-from quorumlog.metadata.topics import create_partitions, create_topics, delete_topics
+from quorumlog.metadata.requests import TopicReference
+from quorumlog.metadata.topics import create_partitions, delete_topics
 from quorumlog.wire.errors import ErrorCode
-from tests.metadata.given import image_of, uuid
+from tests.metadata.configs.drafts import alter, create
+from tests.metadata.given import uuid
 
 OK, REFUSED = ErrorCode.none, ErrorCode.policy_violation
 OF_STATE = ["_schemas", "__consumer_offsets", "__transaction_state"]
-
-
-def create(name, settings=()):
-    draft = Draft(image_of(), ControllerConfig(broker_defaults={"quorumlog.audit.topic": "audit"}))
-    new = NewTopic(name, configs=tuple(ConfigEntry(*one.split("=")) for one in settings))
-    return draft, create_topics(draft, requests.CreateTopics((new,)), lambda: uuid(77)).topics[0].error_code
-
-
-def alter(draft, name, *settings):
-    """A setting without a value is deleted."""
-    pairs = (one.partition("=")[::2] for one in settings)
-    changes = tuple(
-        ConfigChange(key, ConfigOperation.SET if text else ConfigOperation.DELETE, text or None) for key, text in pairs
-    )
-    return (
-        alter_configs(draft, requests.AlterConfigs((ResourceChanges(ResourceKind.TOPIC, name, changes),))).resources[0].error_code
-    )
 
 
 def delete(draft, **reference):

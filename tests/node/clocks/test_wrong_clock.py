@@ -12,11 +12,9 @@ from quorumlog.node.features.audit.feature import Auditing
 from quorumlog.wire.codes import ApiKey
 from quorumlog.wire.records.record import Record
 from tests.fakes.virtual_time import run
-from tests.node.cluster import CLIENT, cluster_of, on_nodes
-from tests.node.features.shares.stage import Queue
-from tests.node.features.shares.test_requests import on_a_queue
+from tests.node.cluster import CLIENT, cluster_of, on_nodes, skip
+from tests.node.features.shares.stage import Queue, on_a_queue
 from tests.node.recovery.disaster import BUCKET
-from tests.node.replication.test_schedule import skip
 
 MONTH_MS = 30 * 86_400_000
 TIERED = {"remote.storage.enable": "true"}

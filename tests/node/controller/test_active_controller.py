@@ -9,49 +9,19 @@ import pytest
 
 from quorumlog.metadata.controller import ControllerConfig, ControllerResult
 from quorumlog.metadata.image import Image
-from quorumlog.metadata.machine import MetadataMachine
 from quorumlog.metadata.requests import AllocateProducerIds, BrokerHeartbeat, CreateTopics, CreateTopicsReply, NewTopic
 from quorumlog.node.controller import active_controller
 from quorumlog.node.controller.active_controller import ActiveController
 from quorumlog.node.controller.answers import CommittedReply
 from quorumlog.node.controller.cluster_view import ClusterView
-from quorumlog.raft.ports import ProposeDone, ProposeOutcome, ReadDone
+from quorumlog.raft.ports import ProposeOutcome
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from tests.fakes.virtual_time import LoopClock, run, turns
-from tests.metadata.given import image_of
+from tests.metadata.given import image_of, wide
 from tests.metadata.held import NoLeaders
-from tests.metadata.test_sweep import wide
+from tests.node.controller.fake_quorum import FakeQuorum
 
 SESSION_TIMEOUT_S = 2.0
-
-
-class FakeQuorum:
-    """Keeps what is proposed until the test says what becomes of it; confirms leadership at once."""
-
-    def __init__(self, cluster: ClusterView) -> None:
-        self.proposed: list[tuple[bytes, ProposeDone, int | None]] = []
-        self.leads = True
-        self.urgent: list[bool] = []
-        self._machine = MetadataMachine("test", cluster.publish)
-        self._machine.image = cluster.image
-
-    def propose(self, command: bytes, done: ProposeDone, *, term: int | None = None) -> None:
-        self.proposed.append((command, done, term))
-
-    def read_barrier(self, done: ReadDone, *, is_urgent: bool) -> None:
-        self.urgent.append(is_urgent)
-        done(self.leads)
-
-    def commit(self) -> int:
-        """The oldest proposal is committed, applied and told, in this order."""
-        command, done, term = self.proposed.pop(0)
-        index = self._machine.image.index + 1
-        self._machine.apply(index, term or 0, command)
-        done(ProposeOutcome.COMMITTED, index)
-        return index
-
-    def fail(self, outcome: ProposeOutcome = ProposeOutcome.UNKNOWN) -> None:
-        self.proposed.pop(0)[1](outcome, 0)
 
 
 class ControllerHarness:

@@ -16,7 +16,7 @@ from quorumlog.node.controller.client import CALL_TIMEOUT_S, RETRY_PAUSE_S, Cont
 from quorumlog.node.controller.cluster_view import ClusterView
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from tests.fakes.virtual_time import run
-from tests.node.controller.test_server import REQUEST, served
+from tests.node.controller.server_harness import REQUEST, served
 
 
 def client_of(made, incarnation=1):

@@ -18,7 +18,7 @@ from quorumlog.security.sasl.accounts import is_password_of
 from tests.fakes.store import SimStore
 from tests.fakes.virtual_time import LoopClock, run
 from tests.metadata.held import NoLeaders
-from tests.node.controller.test_active_controller import FakeQuorum
+from tests.node.controller.fake_quorum import FakeQuorum
 
 SHA_512 = ScramMechanism.SCRAM_SHA_512
 CONFIG = ControllerConfig(session_timeout_s=2.0, leader_rebalance_interval_s=0)

@@ -1,64 +1,16 @@
 """How the active controller answers other nodes, and how it learns that a process is gone."""
 
 import asyncio
-from collections.abc import Awaitable, Callable
-from typing import Any
 
 import pytest
 
 from quorumlog.metadata.codec import encode_request
-from quorumlog.metadata.requests import AllocateProducerIds, Done, Request
+from quorumlog.metadata.requests import Done
 from quorumlog.node.controller.answers import METHOD, SESSION, CommittedReply, NotController, read_answer
-from quorumlog.node.controller.cluster_view import ClusterView
-from quorumlog.node.controller.failure_detector import FailureDetector
-from quorumlog.node.controller.server import ControllerServer
 from quorumlog.wire.errors import ClusterError, ErrorCode
-from tests.fakes.virtual_time import run, turns
+from tests.fakes.virtual_time import turns
 from tests.metadata.given import broker_record, image_of
-from tests.sim.peers import SimNetwork
-
-REQUEST = AllocateProducerIds(node_id=1, broker_epoch=7)
-
-
-class FakeController:
-    """Answers Done, or what it is told to raise."""
-
-    def __init__(self) -> None:
-        self.is_active = True
-        self.gone: list[int] = []
-        self.error: ClusterError | None = None
-
-    async def submit(self, _request: Request, _origin=None) -> CommittedReply:
-        if self.error is not None:
-            raise self.error
-        return CommittedReply(Done(), 4)
-
-    async def on_process_gone(self, node_id: int) -> None:
-        self.gone.append(node_id)
-
-
-class Served:
-    """Node 1 is the controller, node 2 a broker."""
-
-    def __init__(self) -> None:
-        self.network = SimNetwork()
-        self.controller = FakeController()
-        self.cluster = ClusterView("test")
-        self.cluster.on_leader(3, 1)
-        controller: Any = self.controller
-        peers = self.network.peers(1)
-        self.server = ControllerServer(controller, self.cluster, peers, FailureDetector(self.cluster, peers))
-        self.server.start()
-        self.broker = self.network.peers(2)
-
-
-def served(play: Callable[[Served], Awaitable[None]]) -> None:
-    async def main() -> None:
-        made = Served()
-        await play(made)
-        await made.network.stop()
-
-    run(main())
+from tests.node.controller.server_harness import REQUEST, Served, served
 
 
 def test_every_question_gets_an_answer_of_its_kind() -> None:

@@ -36,8 +36,7 @@ from quorumlog.wire.ids import TopicPartition
 from tests.coordinators.consumer_stage import subscription_bytes
 from tests.fakes.disk import SimDisk
 from tests.fakes.store import SimStore
-from tests.fakes.virtual_time import LoopClock, run, turns
-from tests.node.handlers.test_cold_reads import SlowWorker
+from tests.fakes.virtual_time import LoopClock, SlowWorker, run, turns
 from tests.partitions.appending import inspect_and_append
 
 T = TypeVar("T")

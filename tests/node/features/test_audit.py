@@ -17,9 +17,9 @@ from quorumlog.wire.acls import Operation, ResourceType
 from quorumlog.wire.codec import decode_request, encode_request
 from quorumlog.wire.errors import ErrorCode
 from tests.fakes.virtual_time import InlineWorker, LoopClock, run
+from tests.node.handlers.acls import acl_for, permit
 from tests.node.handlers.stage import NodeHarness
-from tests.node.handlers.test_permissions import acl_for, permit
-from tests.node.kafka.test_authentication import ALTER_CREDENTIALS, RIGHT, SETTINGS, SHA_256, WRONG, Dialogue
+from tests.node.kafka.sasl_dialogue import ALTER_CREDENTIALS, RIGHT, SETTINGS, SHA_256, WRONG, Dialogue
 
 METADATA, OFFSET_COMMIT, LEAVE_GROUP, CREATE_TOPICS, DELETE_TOPICS, INIT_PRODUCER_ID = 3, 8, 13, 19, 20, 22
 ALICE = Client("10.0.0.1", "EXTERNAL", Principal("alice"))

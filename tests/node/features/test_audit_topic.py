@@ -7,7 +7,6 @@ from typing import Any
 
 import pytest
 
-from quorumlog.host.ports import PeerGone
 from quorumlog.node.features.audit import topic as audit_topic
 from quorumlog.node.features.audit.feature import Auditing
 from quorumlog.node.features.audit.topic import AuditTopic
@@ -20,6 +19,7 @@ from quorumlog.wire.ids import TopicPartition
 from quorumlog.wire.records.record import keys_and_values
 from tests.fakes.virtual_time import LoopClock, run
 from tests.node.handlers.stage import NodeHarness
+from tests.node.leading.link import Link
 
 CREATE_TOPICS = 19
 ALICE = Client("10.0.0.1", "EXTERNAL", Principal("alice"))
@@ -77,23 +77,6 @@ def test_a_clean_stop_loses_no_event(monkeypatch: pytest.MonkeyPatch) -> None:
         assert stage.fatal == []
 
     run(main())
-
-
-class Link:
-    """From node 2 to the node of the stage, which leads the partition."""
-
-    def __init__(self, stage: NodeHarness) -> None:
-        self.is_cut = True
-        self._stage = stage
-
-    def serve_call(self, method: str, handler: Any) -> None:
-        """Node 2 leads nothing."""
-
-    async def call(self, node_id: int, method: str, request: bytes, timeout_s: float) -> bytes:
-        assert (node_id, method) == (1, forwarding.METHOD)
-        if self.is_cut:
-            raise PeerGone("node 1 does not answer")
-        return await self._stage.node.forwarder._on_call(2, request)
 
 
 def test_a_flood_is_bounded_while_the_leader_does_not_answer(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -9,8 +9,8 @@ from quorumlog.partitions.delays.retries import AWAITED_S
 from quorumlog.wire.codes import ApiKey
 from quorumlog.wire.errors import ErrorCode
 from tests.node.cluster import CLIENT, on_nodes
-from tests.node.features.test_delays import DELAYS, FULL, TAKEN, THREE_WAIT, later
-from tests.node.features.test_tenant_storage import limit
+from tests.node.features.delayed_records import DELAYS, FULL, TAKEN, THREE_WAIT, later
+from tests.node.features.tenant_limit import limit
 from tests.node.recovery.disaster import Writer, downgrade
 from tests.partitions.delays.stage import record
 

@@ -10,23 +10,8 @@ from quorumlog.wire.batches import BatchError
 from quorumlog.wire.codes import ApiKey
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from tests.node.cluster import CLIENT, TOPIC, on_nodes
-from tests.node.features.test_waiting_records import STATE, waiting_records
+from tests.node.features.delayed_records import DELAYS, FULL, STATE, TAKEN, THREE_WAIT, delete_records, later, waiting_records
 from tests.partitions.delays.stage import record
-
-DELAYS = {"quorumlog.delay.enable": "true"}
-THREE_WAIT = DELAYS | {"quorumlog.delay.waiting.max": "3"}
-TAKEN, FULL = ErrorCode.none, ErrorCode.policy_violation
-
-
-def later(value=b"later", after_ms=1_000, **headers):
-    return record(value, deliver_after_ms=after_ms, **headers)
-
-
-async def delete_records(leader, topic, timeout_ms=1_000):
-    topics = [{"name": topic, "partitions": [{"partition_index": 0, "offset": -1}]}]
-    answer = await leader.ask_as(CLIENT, ApiKey.DELETE_RECORDS, 2, {"topics": topics, "timeout_ms": timeout_ms})
-    return answer["topics"][0]["partitions"][0]["error_code"]
-
 
 # --- the limit of waiting records
 

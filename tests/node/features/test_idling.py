@@ -9,10 +9,9 @@ import pytest
 
 from quorumlog.node.features.tiering.feature import TieredStorage
 from tests.fakes.virtual_time import run
-from tests.node.cluster import TENANT, TOPIC, cluster_of, on_nodes
-from tests.node.features.test_delays import DELAYS, later
+from tests.node.cluster import TENANT, TOPIC, cluster_of, on_nodes, skip
+from tests.node.features.delayed_records import DELAYS, later
 from tests.node.recovery.disaster import BUCKET
-from tests.node.replication.test_schedule import skip
 from tests.partitions.delays.stage import record
 
 TIERED = {"remote.storage.enable": "true"}

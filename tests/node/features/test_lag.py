@@ -13,11 +13,9 @@ from quorumlog.wire.codes import ApiKey
 from quorumlog.wire.records.record import Record
 from quorumlog.wire.reports import LAGS
 from tests.node.cluster import CLIENT, on_nodes
-from tests.node.features.shares.stage import ACCEPT, RELEASE
-from tests.node.features.shares.test_logs import COMMITTED, transact
-from tests.node.features.shares.test_reports import COMPACTED, delete_records
-from tests.node.features.shares.test_requests import deliveries, on_a_queue
-from tests.node.features.test_delays import DELAYS, later
+from tests.node.features.delayed_records import DELAYS, later
+from tests.node.features.shares.log_changes import COMMITTED, COMPACTED, delete_records, transact
+from tests.node.features.shares.stage import ACCEPT, RELEASE, deliveries, on_a_queue
 from tests.partitions.delays.stage import record
 
 RECORDS, SECONDS, UNKNOWN = "group.lag.records", "group.lag", "group.lag.unknown.partitions"

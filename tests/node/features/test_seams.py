@@ -14,7 +14,7 @@ from quorumlog.wire.codes import ApiKey
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import TopicPartition
 from tests.node.cluster import CLIENT, TOPIC, on_nodes
-from tests.node.features.test_delays import DELAYS, later
+from tests.node.features.delayed_records import DELAYS, later
 from tests.partitions.delays.stage import batch_of, record
 
 OFF, TIERED = {"quorumlog.delay.enable": "false"}, {"remote.storage.enable": "true"}

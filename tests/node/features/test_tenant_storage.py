@@ -8,15 +8,12 @@ from quorumlog.node.features.tenants.feature import TenantStorage
 from quorumlog.wire.codes import ApiKey
 from quorumlog.wire.errors import ErrorCode
 from tests.node.cluster import TENANT, on_nodes
+from tests.node.features.tenant_limit import limit
 from tests.partitions.delays.stage import record
 
 TAKEN, FULL = ErrorCode.none, ErrorCode.policy_violation
 LARGE, SMALL = [record(bytes(10_000))], [record(b"")]
 TIERED = {"remote.storage.enable": "true", "local.retention.ms": "1", "retention.ms": "-1"}
-
-
-async def limit(cluster, size, tenant="acme"):
-    await cluster.configure(TENANT, tenant, {"prefix": f"{tenant}.", "stored.bytes.max": str(size)})
 
 
 async def check_stored(cluster, size, leader, topic):

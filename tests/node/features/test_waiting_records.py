@@ -4,18 +4,15 @@ import json
 
 import pytest
 
-from quorumlog.metadata.records import ResourceKind
 from quorumlog.metadata.requests import ConfigEntry, CreateTopics, NewTopic
 from quorumlog.security.client import Client
 from quorumlog.security.principal import Principal
 from quorumlog.wire.errors import ClusterError, ErrorCode
-from quorumlog.wire.reports import WAITING_COUNTS, WAITING_RECORDS
 from tests.fakes.virtual_time import run
-from tests.node.asking import reported
+from tests.node.features.delayed_records import STATE, WAITING, waiting_records
 from tests.node.handlers.stage import NodeHarness
 
 ALICE, ROOT = (Client("10.0.0.1", "EXTERNAL", Principal(name)) for name in ("alice", "root"))
-STATE, WAITING = WAITING_COUNTS.name, WAITING_RECORDS.name
 BAD = [
     "",
     "[]",
@@ -24,10 +21,6 @@ BAD = [
     '{"partition": 0, "after": [1e999, 0]}',
     '{"partition": 0, "after": [-1, 0]}',
 ]
-
-
-def waiting_records(services, client, topic, names):
-    return reported(services.reporters, ResourceKind.TOPIC, names, resource=topic, client=client, authorizer=services.authorizer)
 
 
 def test_records_need_the_permission_to_read_and_a_valid_query() -> None:

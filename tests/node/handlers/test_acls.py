@@ -9,24 +9,12 @@ from quorumlog.wire.acls import Operation, PatternType, Permission, ResourceType
 from quorumlog.wire.errors import ErrorCode
 from tests.fakes.virtual_time import run
 from tests.node.cluster import CLIENT, on_nodes
+from tests.node.handlers.acls import ALICE, creation, guarded_stage
+from tests.node.handlers.any_api import prepared
 from tests.node.handlers.stage import NodeHarness
-from tests.node.handlers.test_all_apis import prepared
-from tests.node.handlers.test_permissions import ALICE, guarded_stage
 
 LIST_OFFSETS, DESCRIBE, CREATE, DELETE = 2, 29, 30, 31
 ASKED = {"topics": [{"name": "t", "partitions": [{"partition_index": 0, "timestamp": -1, "current_leader_epoch": -1}]}]}
-
-
-def creation(name: str, operation: int = Operation.READ, permission: int = Permission.ALLOW, pattern: int = 3) -> dict[str, Any]:
-    return {
-        "resource_type": ResourceType.TOPIC,
-        "resource_name": name,
-        "resource_pattern_type": pattern,
-        "principal": "User:alice",
-        "host": "*",
-        "operation": operation,
-        "permission_type": permission,
-    }
 
 
 def selecting(name: str | None, pattern: PatternType = PatternType.ANY) -> dict[str, Any]:

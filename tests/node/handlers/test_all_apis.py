@@ -1,7 +1,5 @@
 """Every API that a node offers, in every version: its response has all fields, whether it agrees or refuses."""
 
-import asyncio
-from collections.abc import Awaitable, Callable
 from typing import Any
 
 from quorumlog.node.api_table import API_TABLE
@@ -10,11 +8,16 @@ from quorumlog.wire.codec import encode_response
 from quorumlog.wire.errors import ErrorCode
 from tests.fakes.virtual_time import run
 from tests.node.complete import missing_fields
+from tests.node.handlers.any_api import (
+    codes_in,
+    create,
+    filled,
+    ordinary,
+    prepared,
+)
 from tests.node.handlers.requests_of_all import REQUESTS, Fact
 from tests.node.handlers.stage import NodeHarness
 
-OFFSET_COMMIT, FIND_COORDINATOR, JOIN_GROUP, CREATE_TOPICS, INIT_PRODUCER_ID, END_TXN = 8, 10, 11, 19, 22, 26
-GROUP, TRANSACTION = 0, 1
 ALWAYS_REFUSED = {  # by a node that is alone
     "elect_leaders": {ErrorCode.election_not_needed},
     "unregister_broker": {ErrorCode.broker_id_not_registered},
@@ -29,53 +32,6 @@ ALWAYS_REFUSED = {  # by a node that is alone
     "expire_delegation_token": {ErrorCode.delegation_token_request_not_allowed},
     "describe_delegation_token": {ErrorCode.delegation_token_request_not_allowed},
 }
-
-Ask = Callable[[int, int, dict[str, Any]], Awaitable[Any]]  # API key, version, request
-
-
-def filled(value: Any, facts: dict[Fact, Any]) -> Any:
-    if isinstance(value, Fact):
-        return facts[value]
-    if isinstance(value, dict):
-        return {name: filled(item, facts) for name, item in value.items()}
-    return [filled(item, facts) for item in value] if isinstance(value, list) else value
-
-
-def codes_in(body: Any) -> set[int]:
-    if isinstance(body, dict):
-        own = {value for name, value in body.items() if name.endswith("error_code") and value}
-        return own.union(*map(codes_in, body.values()))
-    return set().union(*map(codes_in, body)) if isinstance(body, list | tuple) else set()
-
-
-async def create(stage: NodeHarness, topic: str) -> None:
-    wanted = {"name": topic, "num_partitions": 1, "replication_factor": 1}
-    await stage.ask(CREATE_TOPICS, 7, {"topics": [wanted], "timeout_ms": 1_000})
-
-
-async def prepared(stage: NodeHarness) -> dict[Fact, Any]:
-    """A topic, coordinators that have loaded their shards, and a committed offset."""
-    await stage.start()
-    await create(stage, "t")
-    for kind in (GROUP, TRANSACTION):
-        await stage.ask(FIND_COORDINATOR, 4, {"key_type": kind, "coordinator_keys": ["any"]})
-    await asyncio.sleep(10)
-    facts = {Fact.TOPIC_ID: stage.node.cluster.image.topics["t"].topic_id}
-    await stage.ask(OFFSET_COMMIT, 8, filled(REQUESTS[OFFSET_COMMIT][0], facts))
-    return facts
-
-
-async def ordinary(ask: Ask, key: int, version: int, facts: dict[Fact, Any]) -> Any:
-    """The response to the first request of an API; what later requests need of it goes into `facts`."""
-    asked = filled(REQUESTS[key][0], facts)
-    body = await ask(key, version, asked)
-    if body.get("error_code") == ErrorCode.member_id_required:
-        body = await ask(key, version, {**asked, "member_id": body["member_id"]})
-    if key == JOIN_GROUP:
-        facts |= {Fact.MEMBER: body["member_id"], Fact.GENERATION: body["generation_id"]}
-    if key == INIT_PRODUCER_ID or (key == END_TXN and version >= 5):  # both give a new epoch
-        facts |= {Fact.PRODUCER: body["producer_id"], Fact.EPOCH: body["producer_epoch"]}
-    return body
 
 
 def test_the_table_below_knows_each_api() -> None:

@@ -8,8 +8,8 @@ from quorumlog.security.principal import Principal
 from quorumlog.wire.acls import Operation
 from quorumlog.wire.codes import ApiKey, ErrorCode
 from tests.node.cluster import CLIENT, on_nodes
-from tests.node.handlers.test_acls import creation
-from tests.node.test_log_levels import APPEND, DELETE, SET, alter
+from tests.node.handlers.acls import creation
+from tests.node.logger_requests import APPEND, DELETE, SET, alter
 from tests.partitions.delays.stage import batch_of, record
 
 TOPIC, BROKER, CLIENT_METRICS = 2, 4, 16

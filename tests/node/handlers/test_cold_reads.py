@@ -11,21 +11,12 @@ from quorumlog.wire.catalogue import FETCH
 from quorumlog.wire.codes import ApiKey
 from quorumlog.wire.errors import ErrorCode
 from quorumlog.wire.ids import TopicPartition
-from tests.fakes.virtual_time import run
-from tests.node.handlers.test_permissions import ALICE, permit
-from tests.node.handlers.test_record_permissions import NO_SESSION, READ_T, WANTED, WRITE_T, on_stage, produce
+from tests.fakes.virtual_time import SlowWorker, run
+from tests.node.handlers.acls import ALICE, permit
+from tests.node.handlers.guarded_topic import NO_SESSION, READ_T, WANTED, WRITE_T, on_stage, produce
 from tests.partitions.stage import batch_of
 
 BATCH = batch_of([b"old"])
-
-
-class SlowWorker:
-    def __init__(self, seconds) -> None:
-        self.seconds = seconds
-
-    async def run(self, work):
-        await asyncio.sleep(self.seconds)
-        return work()
 
 
 async def cold_stage(stage, disk_s):

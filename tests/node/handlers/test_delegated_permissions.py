@@ -12,8 +12,8 @@ from quorumlog.security.principal import Principal
 from quorumlog.wire.acls import Operation, PatternType, Permission, ResourceType
 from quorumlog.wire.codes import ApiKey, ErrorCode
 from tests.fakes.virtual_time import run
-from tests.node.handlers.test_all_apis import create
-from tests.node.handlers.test_permissions import ALICE, acl_for, guarded_stage
+from tests.node.handlers.acls import ALICE, acl_for, guarded_stage
+from tests.node.handlers.any_api import create
 
 TOPIC, BROKER, GROUP, MIRROR, TENANT, SUBSCRIPTION = 2, 4, 32, 100, 101, 102
 ROOT, BOB = Client("10.0.0.1"), Client("10.0.0.3", principal=Principal("bob"))

@@ -11,7 +11,7 @@ from quorumlog.node.handlers.shared import timeouts
 from quorumlog.node.kafka.api import Call
 from quorumlog.security.client import Client
 from quorumlog.wire.errors import ErrorCode
-from tests.node.replication.test_streams import FOLLOWER, LEADER, Node, ReplicaStreamHarness, image_of, play
+from tests.node.replication.stream_harness import FOLLOWER, LEADER, Node, ReplicaStreamHarness, image_of, play
 
 
 def delete(

@@ -1,29 +1,15 @@
 """A node lists its features, and changes the one that is its own."""
 
-from typing import Any
-
 from quorumlog.metadata.levels import FEATURE, FIRST, SUPPORTED
 from quorumlog.node.handlers.api_versions import features_of
 from quorumlog.wire.errors import ErrorCode
 from tests.fakes.virtual_time import run
+from tests.node.handlers.feature_updates import AGREED, SAFE_DOWNGRADE, update
 from tests.node.handlers.stage import NodeHarness
-
-UPDATE_FEATURES = 57
-UPGRADE, SAFE_DOWNGRADE = 1, 2
-AGREED = ErrorCode.none, None
 
 
 def levels(stage: NodeHarness) -> dict[str, int]:
     return {one.name: one.level for one in features_of(stage.node.services.image)}
-
-
-async def update(
-    stage: NodeHarness, *updates: tuple[str, int], kind: int = UPGRADE, validate_only: bool = False
-) -> tuple[int, Any]:
-    wanted = [{"feature": name, "max_version_level": level, "upgrade_type": kind} for name, level in updates]
-    body = {"timeout_ms": 1000, "feature_updates": wanted, "validate_only": validate_only}
-    answer: dict[str, Any] = await stage.ask(UPDATE_FEATURES, 2, body)
-    return answer["error_code"], answer["error_message"]
 
 
 def test_features_change() -> None:

@@ -16,7 +16,7 @@ from quorumlog.partitions.partition import ReplicaRole
 from quorumlog.security.client import Client
 from quorumlog.wire.errors import ErrorCode
 from tests.fakes.disk import SimDisk
-from tests.node.replication.test_replicas import NOW, TP, image_of, make_replicas
+from tests.node.replication.single_node import NOW, TP, image_of, make_replicas
 from tests.partitions.appending import inspect_and_append
 from tests.partitions.stage import batch_of
 

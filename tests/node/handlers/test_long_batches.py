@@ -26,9 +26,9 @@ from quorumlog.wire.records.compression import Compression
 from quorumlog.wire.records.record import Record, build_batch
 from tests.fakes.virtual_time import InlineWorker, LoopClock, VirtualTimeLoop, run
 from tests.node.asking import UNCHECKED, leading, writes
+from tests.node.handlers.acls import ALICE, permit
+from tests.node.handlers.guarded_topic import WRITE_T, on_stage
 from tests.node.handlers.stage import NodeHarness
-from tests.node.handlers.test_permissions import ALICE, permit
-from tests.node.handlers.test_record_permissions import WRITE_T, on_stage
 from tests.wire.mutations import peak_bytes
 
 BATCH = build_batch([Record(value=b"x")])

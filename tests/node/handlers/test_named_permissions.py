@@ -8,10 +8,10 @@ import pytest
 from quorumlog.admin.permissions import USER
 from quorumlog.wire.acls import Operation, ResourceType
 from quorumlog.wire.codes import ApiKey, ErrorCode
+from tests.node.handlers.acls import ALICE, acl_for, permit
+from tests.node.handlers.any_api import codes_in, create, filled, ordinary
+from tests.node.handlers.guarded_topic import on_stage, produce
 from tests.node.handlers.requests_of_all import REQUESTS, Fact
-from tests.node.handlers.test_all_apis import codes_in, create, filled, ordinary
-from tests.node.handlers.test_permissions import ALICE, acl_for, permit
-from tests.node.handlers.test_record_permissions import on_stage, produce
 from tests.partitions.transactions import transactional
 
 READ, WRITE, DESCRIBE, DELETE = Operation.READ, Operation.WRITE, Operation.DESCRIBE, Operation.DELETE

@@ -1,29 +1,25 @@
 """What a client may do, for every Kafka API: requests take the whole way through a node that enforces ACLs."""
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from functools import partial
 from typing import Any
 
 import pytest
 
-from quorumlog.metadata.access.entries import AccessImage, Acl
-from quorumlog.metadata.image import Image
-from quorumlog.metadata.persistent import PersistentMap
+from quorumlog.metadata.access.entries import Acl
 from quorumlog.node.api_table import API_TABLE
 from quorumlog.node.kafka.permissions import RequiredPermission, ResourceTypeChoice
 from quorumlog.security.authorizer import REFUSALS
-from quorumlog.security.client import Client
-from quorumlog.security.principal import Principal
-from quorumlog.wire.acls import CLUSTER_NAME, WILDCARD, Operation, PatternType, Permission, ResourceType
+from quorumlog.wire.acls import Operation
 from quorumlog.wire.catalogue import api_name
 from quorumlog.wire.ids import NO_TOPIC_ID
 from quorumlog.wire.schema import MessageDirection, all_fields
 from tests.fakes.virtual_time import run
+from tests.node.handlers.acls import ALICE, acl_for, guarded_stage, permit
+from tests.node.handlers.any_api import codes_in, create, filled, ordinary, prepared
 from tests.node.handlers.requests_of_all import REQUESTS, Fact
 from tests.node.handlers.stage import NodeHarness
-from tests.node.handlers.test_all_apis import codes_in, create, filled, ordinary, prepared
 
-ALICE = Client("10.0.0.2", principal=Principal("alice"))
 PERMISSIONS = {api.name: api.permissions for api in API_TABLE.values()}
 ALLOWED_TO_ALL = {name for name, needs in PERMISSIONS.items() if not needs}
 WITH_OWN_RULES = range(38, 42)  # delegation tokens, which are for their owners
@@ -36,22 +32,6 @@ LEFT_OUT = {
     "describe_log_dirs": "results",  # v1 and v2 have no place for the error
 }
 AUTHORIZATION_CODES = set(REFUSALS.values())
-
-
-def guarded_stage() -> NodeHarness:
-    """The stage's own requests are those of a super user."""
-    return NodeHarness(authorization="acl", super_users="User:ANONYMOUS")
-
-
-def acl_for(operation: Operation, resource_type: ResourceType, name: str = WILDCARD) -> Acl:
-    name = CLUSTER_NAME if resource_type is ResourceType.CLUSTER else name
-    return Acl(resource_type, PatternType.LITERAL, name, "User:alice", "*", operation, Permission.ALLOW)
-
-
-def permit(stage: NodeHarness, acls: Iterable[Acl]) -> None:
-    """From now on, these are the rules."""
-    image = Image("", access=AccessImage(acls=PersistentMap(dict.fromkeys(acls, True))))
-    stage.node.services.authorizer.image = lambda: image
 
 
 def acls_of(needed: RequiredPermission) -> list[Acl]:

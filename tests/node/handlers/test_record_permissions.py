@@ -15,39 +15,17 @@ from quorumlog.wire.codec import encode_request
 from quorumlog.wire.errors import ErrorCode
 from quorumlog.wire.headers import RequestHeader, encode_request_header
 from quorumlog.wire.ids import NO_TOPIC_ID
-from tests.fakes.virtual_time import count_served, run
-from tests.node.handlers.requests_of_all import Fact
+from tests.fakes.virtual_time import count_served
+from tests.node.handlers.acls import ALICE, acl_for, permit
+from tests.node.handlers.any_api import create
+from tests.node.handlers.guarded_topic import NO_SESSION, READ_T, WANTED, WRITE_T, on_stage, produce
 from tests.node.handlers.stage import NodeHarness
-from tests.node.handlers.test_all_apis import create, prepared
-from tests.node.handlers.test_permissions import ALICE, acl_for, guarded_stage, permit
 from tests.partitions.stage import batch_of
 from tests.partitions.transactions import transactional
 
 METADATA, OFFSET_COMMIT, DELETE_TOPICS, INIT_PRODUCER_ID, CONSUMER_GROUP_HEARTBEAT = 3, 8, 20, 22, 68
 DESCRIBE_TOPIC_PARTITIONS = 75
-READ_T = acl_for(Operation.READ, ResourceType.TOPIC, "t")
-WRITE_T = acl_for(Operation.WRITE, ResourceType.TOPIC, "t")
 UNKNOWN_ID = UUID(int=42)
-
-
-def on_stage(main: Any) -> None:
-    """Run a test on a node that enforces ACLs and has the topic `t`."""
-
-    async def play() -> None:
-        stage = guarded_stage()
-        facts = await prepared(stage)
-        await main(stage, facts[Fact.TOPIC_ID])
-        await stage.node.stop()
-
-    run(play())
-
-
-async def produce(stage: NodeHarness, topic: dict[str, Any], version: int, records: bytes, **more: Any) -> int:
-    topics = [{**topic, "partition_data": [{"index": 0, "records": records}]}]
-    body = {"transactional_id": None, "acks": -1, "timeout_ms": 1_000, "topic_data": topics, **more}
-    answer = await stage.ask_as(ALICE, PRODUCE, version, body)
-    code: int = answer["responses"][0]["partition_responses"][0]["error_code"]
-    return code
 
 
 @pytest.mark.parametrize("version", [3, 9, 13])
@@ -182,10 +160,6 @@ def test_only_the_forbidden_topics_of_a_request_are_refused(count: int) -> None:
         assert set(map(tuple, found.values())) == {(ErrorCode.topic_authorization_failed,) * 2}
 
     on_stage(main)
-
-
-WANTED = {"partition": 0, "fetch_offset": 0, "partition_max_bytes": 100, "current_leader_epoch": -1, "log_start_offset": -1}
-NO_SESSION = {"max_wait_ms": 0, "min_bytes": 1, "max_bytes": 100, "isolation_level": 0, "session_id": 0, "session_epoch": -1}
 
 
 @pytest.mark.parametrize(

@@ -6,8 +6,8 @@ from quorumlog.metadata.levels import FEATURE
 from quorumlog.wire.acls import Operation, ResourceType
 from quorumlog.wire.codes import ApiKey, ErrorCode
 from tests.coordinators.streams.stage import HEARTBEAT, joining, part
-from tests.node.handlers.test_features import AGREED, SAFE_DOWNGRADE, update
-from tests.node.handlers.test_tenants import GROUP, TENANT, alter, create, on_stage, user
+from tests.node.handlers.feature_updates import AGREED, SAFE_DOWNGRADE, update
+from tests.node.handlers.two_tenants import GROUP, TENANT, alter, create, on_stage, user
 
 ANN = user("ann")
 

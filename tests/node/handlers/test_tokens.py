@@ -16,8 +16,8 @@ from quorumlog.wire.codec import decode_request, encode_request
 from quorumlog.wire.errors import ErrorCode
 from tests.fakes.virtual_time import run
 from tests.node.complete import missing_fields
+from tests.node.handlers.acls import acl_for, permit
 from tests.node.handlers.stage import NodeHarness
-from tests.node.handlers.test_permissions import acl_for, permit
 
 CREATE, RENEW, EXPIRE, DESCRIBE = 38, 39, 40, 41
 LISTENER = "SASL_PLAINTEXT"

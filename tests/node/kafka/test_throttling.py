@@ -33,7 +33,7 @@ from quorumlog.wire.headers import RequestHeader, encode_request_header, read_re
 from quorumlog.wire.ids import NO_TOPIC_ID
 from tests.fakes.virtual_time import InlineWorker, LoopClock, run, turns
 from tests.node.asking import UNCHECKED
-from tests.node.kafka.test_connection import FakeTransport
+from tests.node.kafka.listener_harness import FakeTransport
 
 METADATA, VERSION = 3, 9
 EACH_CLIENT = QuotaEntity(client_id="")

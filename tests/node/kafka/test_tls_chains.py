@@ -6,17 +6,14 @@ import datetime
 import pytest
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes
-from cryptography.hazmat.primitives.asymmetric import ec
-from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
+from cryptography.hazmat.primitives.serialization import Encoding
 
 from quorumlog.node.config import ConfigError
 from quorumlog.node.kafka.tls.certificates import Certificates
-from tests.node.certificates import Files
-from tests.node.kafka.test_tls_port import TlsListenerHarness
+from tests.node.certificates import KEY_PEM, KEYS, Files
+from tests.node.kafka.tls_harness import TlsListenerHarness
 
 NOW = datetime.datetime.now(datetime.UTC).replace(microsecond=0)
-KEYS = {name: ec.generate_private_key(ec.SECP256R1()) for name in ("root", "issuing", "leaf")}
-KEY_PEM = KEYS["leaf"].private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
 
 
 def after(days):

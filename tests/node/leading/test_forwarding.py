@@ -10,8 +10,8 @@ from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import TopicPartition
 from quorumlog.wire.records.record import Record, build_batch
 from tests.fakes.virtual_time import run
-from tests.node.features.test_audit_topic import Link
 from tests.node.handlers.stage import NodeHarness
+from tests.node.leading.link import Link
 
 
 @pytest.mark.parametrize("sender", [1, 2])

@@ -10,9 +10,9 @@ from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import TopicPartition
 from quorumlog.wire.records.record import Record, build_batch
 from tests.fakes.virtual_time import run
-from tests.node.features.test_audit_topic import Link
+from tests.node.handlers.any_api import create
 from tests.node.handlers.stage import NodeHarness
-from tests.node.handlers.test_all_apis import create
+from tests.node.leading.link import Link
 
 
 def test_a_scan_of_one_leader_epoch_stops_when_the_node_leads_in_a_later_one() -> None:

@@ -8,7 +8,7 @@ from quorumlog.host.objects import ObjectLocked
 from quorumlog.local.memory.objects import MemoryObjects
 from tests.fakes.virtual_time import run
 from tests.node.cluster import TOPIC, cluster_of
-from tests.node.features.test_delays import delete_records
+from tests.node.features.delayed_records import delete_records
 from tests.node.recovery.disaster import (
     COMPACTED,
     PAGED,
@@ -21,7 +21,7 @@ from tests.node.recovery.disaster import (
     store_with,
     trickle,
 )
-from tests.node.recovery.test_transactions import begin, commit
+from tests.node.recovery.output_topics import begin, commit
 from tests.sorting import slow_except
 
 MERGING = {"remote_merge_objects": "6", "remote_page_objects": "512", "remote_orphan_check_interval_ms": "20000"}

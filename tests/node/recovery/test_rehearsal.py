@@ -12,9 +12,9 @@ from quorumlog.node.recovery.plan import PLAN
 from quorumlog.wire.codes import ApiKey
 from tests.fakes.virtual_time import run
 from tests.node.cluster import CLIENT, cluster_of, on_nodes
-from tests.node.features.test_delays import DELAYS, delete_records, later
+from tests.node.features.delayed_records import DELAYS, delete_records, later
 from tests.node.recovery.disaster import COMPACTED, PAGED, TIERED, committed, restore_node, restored_from, trickle
-from tests.node.recovery.test_transactions import begin, outputs
+from tests.node.recovery.output_topics import begin, outputs
 from tests.partitions.delays.stage import record
 from tests.sorting import slow_except
 

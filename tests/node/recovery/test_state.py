@@ -18,7 +18,7 @@ from quorumlog.wire.errors import ErrorCode
 from quorumlog.wire.lineage import STILL_COPIED, Fork
 from tests.fakes.virtual_time import run
 from tests.node.cluster import CLIENT, TOPIC, cluster_of, on_nodes
-from tests.node.features.test_delays import DELAYS, delete_records, later
+from tests.node.features.delayed_records import DELAYS, delete_records, later
 from tests.node.recovery.disaster import BUCKET, COMPACTED, TIERED, Writer, block, committed, downgrade, restored
 from tests.partitions.delays.stage import record
 

@@ -14,7 +14,7 @@ from quorumlog.partitions.remote.manifest import DELAYS_MAGIC
 from quorumlog.wire.lineage import inherited
 from tests.fakes.virtual_time import run
 from tests.node.cluster import TOPIC, cluster_of, on_nodes
-from tests.node.features.test_delays import DELAYS, delete_records, later
+from tests.node.features.delayed_records import DELAYS, delete_records, later
 from tests.node.recovery.disaster import (
     BUCKET,
     COMPACTED,
@@ -28,29 +28,9 @@ from tests.node.recovery.disaster import (
     restored,
     upgrade,
 )
+from tests.node.recovery.output_topics import OUTPUTS, begin, commit, outputs
 from tests.partitions.delays.stage import record
 from tests.sorting import slow_except
-
-OUTPUTS = {"a": TIERED, "b": TIERED, "c": COMPACTED}
-
-
-async def begin(cluster):
-    ids = {
-        name: await cluster.create(name, [at % len(cluster) + 1], settings=one) for at, (name, one) in enumerate(OUTPUTS.items())
-    }
-    await asyncio.sleep(4)
-    return {name: one.hex for name, one in ids.items()}, await Writer(cluster, "job").begin()
-
-
-async def commit(writer, value, topics, wait_s=10):
-    for topic in topics:
-        await writer.send(topic, record(value))
-    await writer.end()
-    await asyncio.sleep(wait_s)
-
-
-async def outputs(machine):
-    return [await committed(machine, topic) for topic in OUTPUTS]
 
 
 def delay_markers(machine, rng):

@@ -26,7 +26,7 @@ from quorumlog.wire.headers import RequestHeader, encode_request_header, read_re
 from quorumlog.wire.records.record import Record, build_batch
 from tests.fakes.virtual_time import run
 from tests.node.cluster import cluster_of, on_nodes
-from tests.node.kafka.test_connection import FakeTransport
+from tests.node.kafka.listener_harness import FakeTransport
 
 LIBRDKAFKA, JAVA = ("librdkafka", "2.16.0"), ("apache-kafka-java", "4.3.1")
 HINT = ErrorCode.not_leader_or_follower

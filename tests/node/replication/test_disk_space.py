@@ -13,7 +13,7 @@ from quorumlog.node.replication.isr_updates import IsrUpdates
 from quorumlog.node.replication.schedule import ChangedPartitions
 from quorumlog.partitions.partition import ReplicaRole
 from tests.fakes.clock import SimClock
-from tests.node.replication.test_streams import ReplicaStreamHarness, image_of, play
+from tests.node.replication.stream_harness import ReplicaStreamHarness, image_of, play
 from tests.partitions.stage import state_of
 
 MIB = 1 << 20

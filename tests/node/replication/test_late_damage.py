@@ -10,8 +10,8 @@ from quorumlog.node.replication.diverged_logs import DivergedLogs
 from quorumlog.node.replication.range_sources import RangeSources
 from quorumlog.wire.giving_up import give_up_offset
 from tests.node.cluster import on_nodes
-from tests.node.replication import test_disk_gone_back as gone_back
-from tests.node.replication.test_range_repairs import (
+from tests.node.replication import stale_disks
+from tests.node.replication.damaged_logs import (
     SETTINGS,
     VALUES,
     consume,
@@ -52,7 +52,7 @@ async def crash_with_damage_that_recovery_misses(cluster, node_id):
     await asyncio.sleep(30)  # for a snapshot, so that recovery reads only the end
     rot(cluster[node_id], len(VALUES) - 1, BASE_OFFSET_BYTE)
     rot(cluster[node_id], CORRUPT)
-    await gone_back.kill(cluster, node_id)
+    await stale_disks.kill(cluster, node_id)
 
 
 @pytest.mark.parametrize("is_disk_full", [False, True], ids=["room", "full disk"])
@@ -68,7 +68,7 @@ def test_a_log_that_ends_inside_a_given_up_range_continues(is_disk_full, tmp_pat
             assert "stray/" in problem(cluster[2])
         await asyncio.sleep(30)
         assert (isr(cluster), stored(cluster[2])) == ({1, 2}, stored(cluster[1]))
-        assert gone_back.set_aside(cluster[2], tmp_path) == VALUES[FIRST_GIVEN_UP:]
+        assert stale_disks.set_aside(cluster[2], tmp_path) == VALUES[FIRST_GIVEN_UP:]
 
     scenario(2, **ONE_SEGMENT)(script, [1, 2])
 
@@ -93,7 +93,7 @@ async def test_the_records_behind_the_damage_survive_an_unclean_election(cluster
     await cluster[2].stop()
     await write(cluster, VALUES[CORRUPT:])
     await crash_with_damage_that_recovery_misses(cluster, 3)
-    await gone_back.start_and_catch_up(cluster, 2)
+    await stale_disks.start_and_catch_up(cluster, 2)
     await write(cluster, [b"new"])
     await cluster[3].start()
     await asyncio.sleep(30)
@@ -107,13 +107,13 @@ async def test_the_same_offsets_are_set_aside_twice_in_one_leader_epoch(cluster)
     await write(cluster, VALUES[:FIRST_GIVEN_UP])
     await cluster[2].stop()
     await write(cluster, [b"of the first history"])
-    await gone_back.kill(cluster, 3)
-    await gone_back.start_and_catch_up(cluster, 2)
+    await stale_disks.kill(cluster, 3)
+    await stale_disks.start_and_catch_up(cluster, 2)
     await write(cluster, VALUES[FIRST_GIVEN_UP:])
-    await gone_back.start_and_catch_up(cluster, 3)
+    await stale_disks.start_and_catch_up(cluster, 3)
     await cluster[3].stop()
     await give_up_beyond_the_followers_end(cluster)
-    await gone_back.start_and_catch_up(cluster, 3)
+    await stale_disks.start_and_catch_up(cluster, 3)
     assert cluster[3].node.replicas.diverged_logs.count() == 2
     assert values_in_stray(cluster[3]) == VALUES[FIRST_GIVEN_UP:]
 
@@ -160,7 +160,7 @@ def test_a_lost_call_to_the_leader_sets_nothing_aside():
 
     async def script(cluster):
         await crash_with_damage_that_recovery_misses(cluster, 2)
-        await gone_back.start_and_catch_up(cluster, 2)
+        await stale_disks.start_and_catch_up(cluster, 2)
         assert (errors, stored(cluster[2]), values_in_stray(cluster[2])) == ([], VALUES, [])
 
     with patch.object(RangeSources, "_responses", lose_one_check):

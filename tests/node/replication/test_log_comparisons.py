@@ -5,15 +5,13 @@ import copy
 
 import pytest
 
-from quorumlog.host.ports import WriteBatch
-from quorumlog.partitions.keys import Checkpoint, put_checkpoint, read_checkpoint
 from quorumlog.partitions.log.rebuild import rebuild
 from quorumlog.wire.codes import ApiKey
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.records.record import Record
-from tests.fakes.virtual_time import run
-from tests.node.cluster import cluster_of, on_nodes
-from tests.node.replication.test_disk_gone_back import (
+from tests.node.cluster import on_nodes
+from tests.node.replication.damaged_logs import delete_records, place_of
+from tests.node.replication.stale_disks import (
     EARLY,
     LATE,
     NEW,
@@ -28,18 +26,10 @@ from tests.node.replication.test_disk_gone_back import (
     two_histories,
     write,
 )
-from tests.node.replication.test_range_repairs import delete_records, place_of
+from tests.node.replication.without_journal import forget_high_watermark, run_without_journal
 
 ALONE = {"min.insync.replicas": "1", "retention.ms": "-1"}
 RECORDS = [Record(timestamp=1, value=NEW[0])]
-
-
-def run_without_journal(script, *, node_count):
-    async def main():
-        async with cluster_of(node_count, leader_rebalance_interval_s="0", journal_bytes="0") as cluster:
-            await script(cluster)
-
-    run(main())
 
 
 async def older_disk_of_node_2(cluster):
@@ -48,12 +38,6 @@ async def older_disk_of_node_2(cluster):
     await write(cluster, EARLY)
     await asyncio.sleep(5)
     return copy.deepcopy((cluster[2]._disk, cluster[2]._store))
-
-
-def forget_high_watermark(store, keys):
-    checkpoint, batch = read_checkpoint(store, keys), WriteBatch()
-    put_checkpoint(batch, keys, Checkpoint(checkpoint.recovery_point, 0, checkpoint.truncations))
-    store.write(batch)
 
 
 async def start_with_older_disk(cluster, older_disk):

@@ -12,7 +12,7 @@ from quorumlog.wire.batches import read_header
 from quorumlog.wire.giving_up import give_up_offset
 from tests.fakes.virtual_time import run
 from tests.node.cluster import cluster_of
-from tests.node.replication.test_range_repairs import SETTINGS, corrupt_offsets, delete_records, problem, verify, write
+from tests.node.replication.damaged_logs import SETTINGS, corrupt_offsets, delete_records, problem, verify, write
 from tests.partitions import transactions
 from tests.partitions.stage import send, stored
 from tests.sorting import examples

@@ -7,8 +7,7 @@ import pytest
 from quorumlog.host.ports import Volume, WriteBatch
 from quorumlog.partitions.log.rebuild import rebuild
 from quorumlog.wire.giving_up import give_up_offset
-from tests.node.replication.test_disk_gone_back import kill
-from tests.node.replication.test_range_repairs import (
+from tests.node.replication.damaged_logs import (
     VALUES,
     consume,
     corrupt_offsets,
@@ -20,6 +19,7 @@ from tests.node.replication.test_range_repairs import (
     stored,
     verify,
 )
+from tests.node.replication.stale_disks import kill
 
 TWO_IN_SYNC = {"min.insync.replicas": "2"}
 

@@ -8,9 +8,9 @@ import pytest
 
 from quorumlog.node.replication.strays import diverged_name
 from quorumlog.partitions.log.rebuild import rebuild
-from tests.node.replication.test_disk_gone_back import EARLY, LATE, NEW, kill, put_disk, served, set_aside, state_of, write
-from tests.node.replication.test_log_comparisons import forget_high_watermark, run_without_journal
-from tests.node.replication.test_range_repairs import place_of, rot, verify
+from tests.node.replication.damaged_logs import place_of, rot, verify
+from tests.node.replication.stale_disks import EARLY, LATE, NEW, kill, put_disk, served, set_aside, state_of, write
+from tests.node.replication.without_journal import forget_high_watermark, run_without_journal
 
 IN_EARLY, IN_LATE = 2, len(EARLY) + 2
 VALID_LATE = LATE[:2] + LATE[3:]

@@ -24,7 +24,7 @@ from tests.fakes.clock import SimClock
 from tests.fakes.disk import SimDisk
 from tests.fakes.store import SimStore
 from tests.fakes.virtual_time import InlineWorker, LoopClock, run, turns
-from tests.node.replication.test_replicas import NOW, TOPIC_ID, image_of
+from tests.node.replication.single_node import NOW, TOPIC_ID, image_of
 from tests.partitions.appending import inspect_and_append
 from tests.partitions.stage import batch_of
 from tests.sorting import slow_except

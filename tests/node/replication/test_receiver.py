@@ -6,7 +6,7 @@ from unittest.mock import patch
 import pytest
 
 from quorumlog.node.replication import sender
-from tests.node.replication.test_streams import FOLLOWER, LEADER, ReplicaStreamHarness, content, image_of, play
+from tests.node.replication.stream_harness import FOLLOWER, LEADER, ReplicaStreamHarness, content, image_of, play
 
 
 @pytest.mark.parametrize("fsync", [True, False])

@@ -5,8 +5,8 @@ import asyncio
 import pytest
 
 from quorumlog.node.replication.removed_files import CHECK_DELAY_S
-from tests.node.replication.test_disk_gone_back import kill
-from tests.node.replication.test_range_repairs import VALUES, consume, corrupt_offsets, scenario, stored, write
+from tests.node.replication.damaged_logs import VALUES, consume, corrupt_offsets, scenario, stored, write
+from tests.node.replication.stale_disks import kill
 
 HARMS = {
     "removed": lambda disk, log: disk.delete(log.active.path),

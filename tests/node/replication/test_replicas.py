@@ -1,65 +1,26 @@
 """What a node makes of the cluster image."""
 
 import asyncio
-import random
 from collections.abc import Callable
 from dataclasses import replace
 from typing import TypeVar
 from uuid import UUID
 
-from quorumlog.host.ports import Worker, WriteBatch
-from quorumlog.host.worker import ThreadWorker
-from quorumlog.metadata.image import Broker, Endpoint, Image, PartitionState, Topic
+from quorumlog.host.ports import WriteBatch
+from quorumlog.metadata.image import Image, Topic
 from quorumlog.metadata.persistent import PersistentMap
 from quorumlog.node.replication.effects import PartitionListener
 from quorumlog.node.replication.replicas import Replicas
 from quorumlog.node.replication.strays import parse_reasons
-from quorumlog.node.tasks import Tasks
 from quorumlog.partitions.keys import Keys, stored_partitions
-from quorumlog.partitions.partition import Partition, PartitionSettings, ReplicaRole
+from quorumlog.partitions.partition import Partition, ReplicaRole
 from quorumlog.partitions.results import Damage
 from quorumlog.wire.errors import ClusterError, ErrorCode
-from quorumlog.wire.ids import TopicPartition
-from tests.fakes.clock import SimClock
-from tests.fakes.disk import SimDisk
-from tests.fakes.store import SimStore
+from tests.node.replication.single_node import BEFORE, NOW, TOPIC_ID, TP, image_of, make_replicas
 from tests.partitions.appending import inspect_and_append
 from tests.partitions.stage import batch_of
 
 T = TypeVar("T")
-TOPIC_ID, BEFORE, NOW = UUID(int=1), UUID(int=10), UUID(int=11)
-TP = TopicPartition("orders", 0)
-
-
-def image_of(
-    incarnation_id: UUID, *, leader: int, leader_epoch: int, isr: tuple[int, ...] = (1,), elr: tuple[int, ...] = ()
-) -> Image:
-    """Node 1 is registered as this incarnation, and holds the one partition of `orders`, with node 2 if that is in the sets."""
-    place = Endpoint("localhost", 9092)
-    broker = Broker(1, 7, incarnation_id, UUID(int=20), place, place, None, fenced=False, in_shutdown=False)
-    state = PartitionState(TOPIC_ID, 0, tuple({1, *isr}), isr, elr, leader, leader_epoch, partition_epoch=leader_epoch)
-    return Image(
-        "c",
-        index=leader_epoch,
-        brokers=PersistentMap({1: broker}),
-        topics=PersistentMap({"orders": Topic("orders", TOPIC_ID, PersistentMap({0: state}))}),
-        topic_names=PersistentMap({TOPIC_ID: "orders"}),
-    )
-
-
-def make_replicas(flush_worker: Worker | None = None, fatal: list[BaseException] | None = None) -> Replicas:
-    rng, clock = random.Random(1), SimClock()
-    return Replicas(
-        node_id=1,
-        disk=SimDisk(rng),
-        store=SimStore(rng),
-        clock=clock,
-        flush_worker=flush_worker or ThreadWorker("flusher"),
-        settings=PartitionSettings(),
-        broker_defaults={},
-        incarnation_id=NOW,
-        tasks=Tasks(([] if fatal is None else fatal).append),
-    )
 
 
 def test_a_restarted_node_does_not_lead_by_what_was_true_of_the_process_before_it() -> None:

@@ -6,7 +6,7 @@ import pytest
 
 from quorumlog.node.replication.schedule import REVIEW_MS, PartitionSchedule
 from quorumlog.wire.records.record import Record
-from tests.node.cluster import TOPIC, Cluster, on_nodes
+from tests.node.cluster import TOPIC, Cluster, on_nodes, skip
 
 MINUTE = "60000"
 COMPACT = {"cleanup.policy": "compact"}
@@ -17,12 +17,6 @@ async def write(cluster: Cluster, **how: int) -> None:
         Record(timestamp=cluster[1].clock.wall_ms(), key=b"k", value=b"v", headers=(("event-id", b"%d" % n),)) for n in (1, 2)
     ]
     assert not await cluster[1].produce("t", records, **how)
-    await asyncio.sleep(3)
-
-
-async def skip(cluster: Cluster, time_ms: int) -> None:
-    for machine in cluster.values():
-        machine.clock.ahead_ms += time_ms
     await asyncio.sleep(3)
 
 

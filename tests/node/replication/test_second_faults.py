@@ -21,8 +21,8 @@ from quorumlog.wire.records.record import Record
 from tests.fakes.disk import SimFile
 from tests.node.cluster import CLIENT, on_nodes
 from tests.node.features.shares.stage import records_in
-from tests.node.replication import test_disk_gone_back as gone_back
-from tests.node.replication.test_range_repairs import (
+from tests.node.replication import stale_disks
+from tests.node.replication.damaged_logs import (
     VALUES,
     consume,
     corrupt_offsets,
@@ -46,7 +46,7 @@ def test_a_torn_tail_does_not_cost_the_batches_behind_an_earlier_corrupt_range()
         path = machine.partition("t").log.active.path
         await asyncio.sleep(30)  # for a snapshot, so that recovery reads only the end
         rot(machine, 2)
-        await gone_back.kill(cluster, 2)
+        await stale_disks.kill(cluster, 2)
         machine._disk._files[path].live.extend(b"\x55" * 300)
         await machine.start()
         assert await consume(cluster, 3) == VALUES[3:]
@@ -54,11 +54,11 @@ def test_a_torn_tail_does_not_cost_the_batches_behind_an_earlier_corrupt_range()
     scenario(2, segment_bytes="1048576", index_interval_bytes="0")(script, [2], {"cleanup.policy": "compact"})
 
 
-@on_nodes(3, **gone_back.SETTINGS, journal_bytes="0")
+@on_nodes(3, **stale_disks.SETTINGS, journal_bytes="0")
 async def test_a_damaged_replica_is_not_truncated_under_a_leader_with_another_history(cluster):
-    await gone_back.outage(cluster)
+    await stale_disks.outage(cluster)
     await cluster.configure(2, "t", {"min.insync.replicas": "1"})
-    await gone_back.write(cluster, [b"new"] * 8)
+    await stale_disks.write(cluster, [b"new"] * 8)
     disk = cluster[3]._disk
     for path in disk.files("logs"):
         if (position := disk.read_file(path).find(b"late-0")) >= 0:
@@ -87,7 +87,7 @@ async def crash_before_a_checkpoint(cluster, rotten, byte=100):
     """Kills these nodes, damages an offset of each, and starts them with a checkpoint from before all records."""
     places = {node_id: place_of(cluster[node_id], offset, byte) for node_id, offset in rotten.items()}
     keys = cluster[2].partition("t").log.keys
-    await gone_back.kill(cluster, *rotten)
+    await stale_disks.kill(cluster, *rotten)
     for node_id, place in places.items():
         cluster[node_id]._disk.corrupt(*place)
         batch = WriteBatch()
@@ -155,7 +155,7 @@ def test_the_batches_behind_a_torn_tail_that_nobody_can_fill_are_set_aside():
 def test_a_leader_epoch_that_has_not_begun_is_not_believed():
     async def script(cluster):
         place = place_of(cluster[2], 23, 13)
-        await gone_back.kill(cluster, 2)
+        await stale_disks.kill(cluster, 2)
         cluster[2]._disk.corrupt(*place)
         batch = WriteBatch()
         put_checkpoint(batch, cluster[1].partition("t").log.keys, Checkpoint(1, 1, 0))

@@ -3,21 +3,12 @@
 import json
 import time
 from importlib.metadata import version
-from types import SimpleNamespace
 
-from quorumlog.metadata.records import ResourceKind
 from quorumlog.node.config import load_config
-from quorumlog.node.reports.core import CoreReports
 from quorumlog.wire.reports import FACTS, PLACES
 from tests.metadata.given import broker_record, image_of
-from tests.node.asking import UNCHECKED, reported
 from tests.node.certificates import Authority
-
-
-def of_broker(names, *, config=None, controller=None, authorizer=UNCHECKED, **cluster):
-    leading = SimpleNamespace(replicas=None, clock=None, agreed_clock=None, cluster=SimpleNamespace(**cluster))
-    reporters = CoreReports(config, leading, None, None, controller, None).reporters()
-    return reported(reporters, ResourceKind.BROKER, names, authorizer=authorizer)
+from tests.node.reports.broker_reports import of_broker
 
 
 def test_a_node_names_its_version_and_the_end_of_its_certificates(tmp_path):

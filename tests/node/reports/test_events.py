@@ -11,7 +11,7 @@ from quorumlog.metadata.records import TopicRecord
 from quorumlog.metadata.replay import replay_all
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from tests.metadata.given import uuid
-from tests.node.reports.test_core import of_broker
+from tests.node.reports.broker_reports import of_broker
 
 
 def events(names, *, refuses=False):

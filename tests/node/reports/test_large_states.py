@@ -15,7 +15,7 @@ from quorumlog.wire.cursor import TEXT_BYTES_MAX
 from quorumlog.wire.reports import BALANCE, PLACES, ReportName
 from tests.metadata.given import uuid
 from tests.node.asking import reported
-from tests.node.reports.test_core import of_broker
+from tests.node.reports.broker_reports import of_broker
 
 
 def values_of(entries):

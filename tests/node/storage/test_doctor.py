@@ -1,9 +1,7 @@
 """`quorumlog doctor`: each problem of a stopped node's directory is found, and named with what to do."""
 
-import json
 from collections.abc import Callable
 from pathlib import Path
-from typing import Any
 
 import pytest
 from click.testing import CliRunner
@@ -13,6 +11,7 @@ from quorumlog.node.__main__ import main as node_program
 from quorumlog.node.storage.opening import open_storage
 from quorumlog.partitions.keys import Keys
 from quorumlog.partitions.partition import Partition
+from tests.node.storage.examining import examined, segments
 from tests.partitions.stage import SETTINGS, TINY, TOPIC_ID, TP, Host, send
 
 
@@ -28,18 +27,6 @@ def data_dir(tmp_path: Path) -> Path:
             send(partition, [b"value %d" % number])
         partition.close()
     return tmp_path
-
-
-def examined(data_dir: Path, *options: str) -> dict[str, Any]:
-    """The verdict; the exit status is that of its findings."""
-    result = CliRunner().invoke(node_program, ["doctor", str(data_dir), "--output", "json", *options])
-    verdict: dict[str, Any] = json.loads(result.output)
-    assert result.exit_code == any(finding["severity"] == "error" for finding in verdict["findings"])
-    return verdict
-
-
-def segments(data_dir: Path) -> list[Path]:
-    return sorted(data_dir.glob("logs/*/*.log"))
 
 
 def test_a_sound_directory_has_no_findings(data_dir: Path) -> None:

@@ -11,7 +11,7 @@ from quorumlog.node.__main__ import main as node_program
 from quorumlog.node.storage.opening import open_storage
 from tests.partitions.journal.stage import Storage
 
-from .test_doctor import examined, segments
+from .examining import examined, segments
 
 
 @pytest.fixture

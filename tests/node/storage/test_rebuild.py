@@ -35,6 +35,7 @@ from quorumlog.partitions.partition import Partition
 from quorumlog.raft.identity import format_quorum, read_identity
 from quorumlog.raft.journal import RaftJournal
 from quorumlog.raft.snapshots import RaftSnapshot, SnapshotStore
+from tests.node.storage.store_damage import DAMAGES, flip
 from tests.partitions.stage import SETTINGS, TINY, TOPIC_ID, TP, Host, send
 
 KEYS = Keys(TOPIC_ID, 0)
@@ -64,33 +65,6 @@ def crashed_node(tmp_path, voters, change=None):
             journal.set_vote(term, 1)
             journal.barrier()
         return Path(shutil.copytree(running, tmp_path / "node"))
-
-
-def flip(pattern, share):
-    def damage(store):
-        path = max(store.glob(pattern), key=lambda path: path.stat().st_size)
-        content = bytearray(path.read_bytes())
-        content[int(len(content) * share)] ^= 1
-        path.write_bytes(content)
-
-    return damage
-
-
-def flip_identity(store):
-    (table,) = store.glob("*.sst")
-    content = bytearray(table.read_bytes())
-    content[content.index(b"cluster_id")] ^= 1
-    table.write_bytes(content)
-
-
-DAMAGES = {
-    "table": flip_identity,
-    "log": flip("*.log", 0.5),
-    "manifest": flip("MANIFEST-*", 0.5),
-    "no table": lambda store: next(store.glob("*.sst")).unlink(),
-    "empty CURRENT": lambda store: (store / "CURRENT").write_bytes(b""),
-    "no store": shutil.rmtree,
-}
 
 
 def run(*words):

@@ -8,7 +8,7 @@ from click.testing import CliRunner
 
 from quorumlog.node.storage import commands
 from quorumlog.raft.recovery import stored_voter
-from tests.raft.test_learners import written_without
+from tests.raft.lagging_voter import written_without
 
 
 @pytest.mark.parametrize(

@@ -4,8 +4,6 @@ import json
 import re
 import subprocess
 from collections.abc import Iterator
-from pathlib import Path
-from typing import Any
 
 import pytest
 import yaml
@@ -13,10 +11,8 @@ import yaml
 from quorumlog.node.measures.metrics import MetricType
 from quorumlog.node.telemetry.declared import METRICS
 from quorumlog.node.telemetry.page import render
+from tests.node.telemetry.alert_rules import MONITORING, ROOT, RULES
 
-ROOT = Path(__file__).parents[3]
-MONITORING = ROOT / "deploy" / "monitoring"
-RULES: list[dict[str, Any]] = yaml.safe_load((MONITORING / "alerts.yml").read_text())["groups"][0]["rules"]
 ALERTS = [rule["alert"] for rule in RULES]
 OF_PROMETHEUS = {"job", "instance", "le"}
 OF_PROCESS = {"up", "process_open_fds", "process_max_fds", "process_cpu_seconds_total", "process_resident_memory_bytes"}

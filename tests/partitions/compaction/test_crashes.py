@@ -1,8 +1,6 @@
 """A crash before every single thing that a compaction does to the disk and the store: nothing is lost, nothing comes back."""
 
-from collections.abc import Iterator
-from contextlib import contextmanager, suppress
-from typing import Any
+from contextlib import suppress
 
 import pytest
 
@@ -11,40 +9,9 @@ from quorumlog.partitions.log.rebuild import rebuild
 from quorumlog.partitions.log.segment import CLEANED_SUFFIX, cleaned_name, file_name
 from quorumlog.partitions.partition import Partition
 from tests.partitions.compaction.stage import COMPACT, close_segment, compact, last_values, put, records
+from tests.partitions.crashing import Crash, crash_before
 from tests.partitions.stage import Host, stored
 from tests.sorting import slow_except
-
-DISK = ("open", "append", "sync", "delete", "rename", "sync_directory")
-STORE = ("write", "sync")
-
-
-class Crash(Exception):
-    pass
-
-
-@contextmanager
-def crash_before(host: Host, step: int) -> Iterator[list[str]]:
-    """Let the process die before the so-manieth thing that is done to the host; a list of those that were done."""
-    done: list[str] = []
-
-    def watched(name: str, original: Any) -> Any:
-        def call(*arguments: Any) -> Any:
-            if len(done) == step:
-                raise Crash
-            done.append(name)
-            return original(*arguments)
-
-        return call
-
-    for owner, names in ((host.disk, DISK), (host.store, STORE)):
-        for name in names:
-            setattr(owner, name, watched(name, getattr(owner, name)))
-    try:
-        yield done
-    finally:
-        for owner, names in ((host.disk, DISK), (host.store, STORE)):
-            for name in names:
-                delattr(owner, name)
 
 
 def written(seed: int) -> tuple[Host, Partition]:

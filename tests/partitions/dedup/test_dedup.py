@@ -20,7 +20,7 @@ from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.records.compression import Compression
 from quorumlog.wire.records.record import Record, build_batch, iterate_records
 from tests.partitions.appending import inspect_and_append, to_verify
-from tests.partitions.compaction.test_crashes import Crash, crash_before
+from tests.partitions.crashing import Crash, crash_before
 from tests.partitions.stage import TINY, TOPIC_ID, Host, changed, stored
 from tests.partitions.trio import Node, Trio, run
 from tests.sorting import examples, slow_except

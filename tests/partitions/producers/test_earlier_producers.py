@@ -5,8 +5,8 @@ import pytest
 from quorumlog.partitions.partition import Partition
 from quorumlog.partitions.results import EarlierProducers, OutOfRange
 from quorumlog.wire.errors import ClusterError, ErrorCode
+from tests.partitions.roles import fetch, followed, leading
 from tests.partitions.stage import Host, send
-from tests.partitions.test_partition import fetch, followed, leading
 from tests.partitions.transactions import end, write
 
 BATCHES, RECORDS = 4, 3  # of producer 7; records of one batch

@@ -43,7 +43,7 @@ def wiped_disks(seed: int) -> str | None:
 
 def balance(seed: int) -> str | None:
     """The whole cluster, in racks, whose replicas move by themselves."""
-    from tests.sim.test_balance import plan_of
+    from tests.sim.scenarios.balance import plan_of
     from tests.sim.world import World
 
     return _raised(World(plan_of(seed)).run)
@@ -51,28 +51,28 @@ def balance(seed: int) -> str | None:
 
 def schemas(seed: int) -> str | None:
     """The whole cluster with clients of the schema registry."""
-    from tests.sim.test_schemas import RegistryWorld
+    from tests.sim.scenarios.schemas import RegistryWorld
 
     return _raised(RegistryWorld(draw_plan(seed)).run)
 
 
 def levels(seed: int) -> str | None:
     """The whole cluster, whose nodes get a new version one by one."""
-    from tests.sim.test_levels import world_of
+    from tests.sim.scenarios.levels import world_of
 
     return _raised(world_of(seed).run)
 
 
 def requests(seed: int) -> str | None:
     """The whole cluster, with administrators at all nodes who change the same things."""
-    from tests.sim.test_requests import world_of
+    from tests.sim.scenarios.admin_requests import world_of
 
     return _raised(world_of(seed).run)
 
 
 def journal(seed: int) -> str | None:
     """The whole cluster, with many faults of the journals."""
-    from tests.sim.test_journal import plan_of
+    from tests.sim.scenarios.journal import plan_of
     from tests.sim.world import World
 
     return _raised(World(plan_of(seed)).run)
@@ -80,7 +80,7 @@ def journal(seed: int) -> str | None:
 
 def dead_machines(seed: int) -> str | None:
     """The whole cluster, whose leaders fall silent while producers pipeline batches."""
-    from tests.sim.test_dead_machines import run
+    from tests.sim.scenarios.dead_machines import run
 
     return _raised(lambda: run(seed))
 

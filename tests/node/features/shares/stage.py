@@ -1,6 +1,7 @@
 """A node on virtual time with one topic, and members of a share group that send it raw requests."""
 
 import asyncio
+import json
 from contextlib import asynccontextmanager
 
 from quorumlog.security.client import Client
@@ -8,6 +9,7 @@ from quorumlog.wire.batches import iterate_headers
 from quorumlog.wire.codes import ApiKey
 from quorumlog.wire.ids import TopicPartition
 from quorumlog.wire.records.record import Record, build_batch, iterate_records
+from tests.fakes.virtual_time import run
 from tests.node.handlers.stage import NodeHarness
 
 GAP, ACCEPT, RELEASE, REJECT, RENEW = range(5)
@@ -132,3 +134,22 @@ async def queue_with(settings=None, *, partitions=1, topic=None, **of_node):
     yield queue
     await stage.node.stop()
     assert stage.fatal == []
+
+
+def on_a_queue(settings=None, **how):
+    """Makes a test of a coroutine function that takes a `Queue`."""
+
+    def decorate(scenario):
+        async def main():
+            async with queue_with(settings, **how) as queue:
+                await scenario(queue)
+
+        return lambda: run(main())
+
+    return decorate
+
+
+async def deliveries(queue):
+    resource = {"resource_type": GROUP, "resource_name": "workers", "configuration_keys": ["quorumlog.share.deliveries"]}
+    (result,) = (await queue.ask(ApiKey.DESCRIBE_CONFIGS, 4, {"resources": [resource]}))["results"]
+    return json.loads(result["configs"][0]["value"])

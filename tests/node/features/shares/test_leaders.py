@@ -4,25 +4,10 @@ import asyncio
 from itertools import cycle
 
 from quorumlog.node.features.shares.summons import EARLY_RESPONSES_MAX
-from quorumlog.wire.codes import ApiKey
-from tests.node.cluster import GROUP, on_nodes
+from tests.node.cluster import on_nodes
 
-from .stage import ACCEPT, Queue
-
-SETTINGS = {"share.auto.offset.reset": "earliest", "share.assignor": "all", "share.member.max.record.locks": "1"}
-
-
-async def queues_of(cluster, *replicas):
-    """The queue as each node serves it."""
-    topic_id = await cluster.create("jobs", *replicas)
-    await cluster.configure(GROUP, "workers", SETTINGS)
-    queues = [Queue(machine) for machine in cluster.values()]
-    await queues[0].ask(ApiKey.FIND_COORDINATOR, 4, {"key_type": 0, "coordinator_keys": ["workers"]})
-    await asyncio.sleep(1)
-    for queue in queues:
-        queue.topic_id = topic_id
-        await queue.reset(0)  # the coordinator creates the group
-    return queues
+from .replicated_queue import queues_of
+from .stage import ACCEPT
 
 
 async def in_turn(queues):

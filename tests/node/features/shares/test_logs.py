@@ -9,19 +9,15 @@ from quorumlog.node.features.shares.dead_letters import BATCH_BYTES
 from quorumlog.security.client import Client
 from quorumlog.wire.codes import ApiKey
 from quorumlog.wire.errors import ErrorCode
-from quorumlog.wire.ids import TopicPartition
 from quorumlog.wire.records.record import Record
 from tests.fakes.virtual_time import run
 from tests.node.cluster import GROUP, cluster_of
-from tests.partitions import transactions
 from tests.partitions.delays.stage import record
 from tests.partitions.stage import stored
 
-from .stage import ACCEPT, LETTERS, REJECT, RELEASE, Queue, partitions_in, records_in
-from .test_reports import COMPACTED, delete_records
-from .test_requests import on_a_queue
+from .log_changes import COMMITTED, COMPACTED, delete_records, partition_of, transact
+from .stage import ACCEPT, LETTERS, REJECT, RELEASE, Queue, on_a_queue, partitions_in, records_in
 
-COMMITTED = {"share.isolation.level": "read_committed"}
 LONG_LOCKS = {"share.record.lock.duration.ms": "3600000"}
 BY_KEY = {"share.ordering": "key", "share.backoff.ms": "5000", "share.backoff.max.ms": "5000"}
 
@@ -32,24 +28,6 @@ async def values(member, **fields):
     data = b"".join(bytes(one["records"] or b"") for one in partitions_in(member.last))
     found = {one.offset: one.value for one in records_in(data)}
     return [found[offset] for offset in sorted(acquired)]
-
-
-def partition_of(queue, topic):
-    return queue.node.replicas.partitions[TopicPartition(topic, 0)]
-
-
-async def transact(queue, *steps):
-    """Each step has a producer id, and a value or whether its transaction commits."""
-    partition = partition_of(queue, "jobs")
-    for producer_id, step in steps:
-        if isinstance(step, bool):
-            appended = transactions.end(partition, producer_id=producer_id, commit=step)
-        else:
-            sequence = dict(partition.known_producers()).get(producer_id)
-            sequence = 0 if sequence is None else sequence.last_sequence + 1
-            appended = transactions.write(partition, [step], producer_id=producer_id, sequence=sequence)
-        queue.node.replicas.effects.perform(partition, [appended])
-    await asyncio.sleep(0.1)
 
 
 def letters(queue, topic="dlq.jobs", partition=0):

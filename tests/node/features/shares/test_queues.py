@@ -15,9 +15,8 @@ from quorumlog.wire.interventions import replay_member_id
 from quorumlog.wire.records.record import Compression, Record, with_crc
 from quorumlog.wire.reports import BUSY_WORKERS
 
-from .stage import ACCEPT, RELEASE, partitions_in, records_in
-from .test_requests import deliveries, on_a_queue
-from .test_scripts import intervene
+from .interventions import intervene
+from .stage import ACCEPT, RELEASE, deliveries, on_a_queue, partitions_in, records_in
 
 ONE = {"share.member.max.record.locks": "1"}
 ORDERED = {"share.ordering": "key", "share.partition.max.waiting.records": "100"}

@@ -9,16 +9,10 @@ from quorumlog.wire.codes import ApiKey
 from quorumlog.wire.errors import ErrorCode
 from quorumlog.wire.records.record import Record
 
-from .stage import ACCEPT, LETTERS, REJECT, RELEASE, TOPIC, partitions_in
-from .test_requests import on_a_queue
+from .log_changes import COMPACTED, delete_records
+from .stage import ACCEPT, LETTERS, REJECT, RELEASE, TOPIC, on_a_queue, partitions_in
 
 BY_KEY = {"share.ordering": "key"}
-COMPACTED = {"cleanup.policy": "compact", "segment.ms": "1000", "min.cleanable.dirty.ratio": "0.01"}
-
-
-async def delete_records(queue, offset):
-    topics = [{"name": "jobs", "partitions": [{"partition_index": 0, "offset": offset}]}]
-    await queue.ask(ApiKey.DELETE_RECORDS, 2, {"topics": topics, "timeout_ms": 1_000})
 
 
 # --- lag and positions

@@ -1,7 +1,6 @@
 """Share groups as raw requests see them: sessions, membership, settings, dead-letter records, and what the log may contain."""
 
 import asyncio
-import json
 import re
 from base64 import b64decode
 from unittest.mock import ANY, Mock
@@ -14,32 +13,12 @@ from quorumlog.wire.errors import ErrorCode
 from quorumlog.wire.ids import TopicPartition
 from quorumlog.wire.records.compression import Compression
 from quorumlog.wire.records.record import Record
-from tests.fakes.virtual_time import run
 from tests.node.handlers.requests_of_all import JOIN
 
-from .stage import ACCEPT, GROUP, LETTERS, REJECT, RELEASE, RENEW, TOPIC, partitions_in, queue_with
+from .stage import ACCEPT, GROUP, LETTERS, REJECT, RELEASE, RENEW, TOPIC, deliveries, on_a_queue, partitions_in
 
 FETCH, ACKNOWLEDGE = ApiKey.SHARE_FETCH, ApiKey.SHARE_ACKNOWLEDGE
 ENABLE = "errors.deadletterqueue.group.enable"
-
-
-def on_a_queue(settings=None, **how):
-    """Makes a test of a coroutine function that takes a `Queue`."""
-
-    def decorate(scenario):
-        async def main():
-            async with queue_with(settings, **how) as queue:
-                await scenario(queue)
-
-        return lambda: run(main())
-
-    return decorate
-
-
-async def deliveries(queue):
-    resource = {"resource_type": GROUP, "resource_name": "workers", "configuration_keys": ["quorumlog.share.deliveries"]}
-    (result,) = (await queue.ask(ApiKey.DESCRIBE_CONFIGS, 4, {"resources": [resource]}))["results"]
-    return json.loads(result["configs"][0]["value"])
 
 
 # --- sessions and members

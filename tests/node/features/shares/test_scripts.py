@@ -17,10 +17,10 @@ from quorumlog.wire.interventions import OPERATOR, PURGER, replay_member_id
 from quorumlog.wire.workers import WORKER_PREFIX
 from tests.fakes.virtual_time import run
 
+from .interventions import intervene, perform_as
 from .stage import LETTERS, queue_with
 
 SCRIPTS = sorted((Path(__file__).parent / "scripts").glob("*.txt"))
-KINDS = ("gap", "accept", "release", "reject", "renew")
 
 
 async def perform(queue, members, words):
@@ -56,35 +56,6 @@ async def perform(queue, members, words):
             if name not in members:
                 members[name] = await queue.member(f"{WORKER_PREFIX}1" if name == "worker" else name)
             return await perform_as(members[name], rest)
-    return ""
-
-
-async def intervene(queue, name, words):
-    operator = await queue.member(name, joins=False)
-    operator.epoch = -1
-    return await perform_as(operator, words)
-
-
-async def perform_as(member, words):
-    match words:
-        case ["fetch", *limit]:
-            fields = {"max_records": int(limit[0]), "share_acquire_mode": int(limit[1:] == ["exactly"])} if limit else {}
-            return " ".join(f"{first}-{last}#{count}" for first, last, count in await member.fetch(**fields))
-        case ["sends", kind, offset, detail, number]:
-            await member.fetch([(int(offset), int(offset), KINDS.index(kind))], details={detail: int(number)}, max_records=0)
-        case ["disconnect"]:
-            member.disconnect()
-            member.epoch = 0
-        case ["reopen"]:
-            member.epoch = 0
-        case ["uses", software]:
-            member.client.software = software, "1"
-        case ["leave"]:
-            await member.heartbeat(-1)
-        case [kind, *ranges]:
-            acknowledgments = [(int(one.split("-")[0]), int(one.split("-")[-1]), KINDS.index(kind)) for one in ranges]
-            code = await member.acknowledge(*acknowledgments, is_renew_ack=kind == "renew")
-            return ErrorCode(code).name if code else ""
     return ""
 
 

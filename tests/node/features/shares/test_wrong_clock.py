@@ -6,8 +6,8 @@ import pytest
 
 from tests.node.cluster import GROUP, on_nodes
 
+from .replicated_queue import queues_of
 from .stage import LETTERS, REJECT
-from .test_leaders import queues_of
 
 MONTH_MS = 30 * 86_400_000
 

@@ -13,8 +13,7 @@ from quorumlog.node.features.tiering.cache import DIRECTORY
 from quorumlog.node.replication.disk_space import DiskSpace
 from quorumlog.partitions.delays.schedule import Schedule
 from quorumlog.wire.errors import ClusterError, ErrorCode
-from tests.metadata.given import image_of
-from tests.metadata.test_remote_logs import alteration
+from tests.metadata.given import alteration, image_of
 from tests.node.features.tiering.stage import MERGING, TIERED, TieringHarness, on_virtual_time
 from tests.partitions.delays.stage import batch_of, inspect_and_append, record, replayed
 from tests.partitions.stage import send

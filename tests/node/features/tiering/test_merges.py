@@ -11,7 +11,7 @@ from quorumlog.metadata.requests import ExtendRemote, TrimRemote
 from quorumlog.partitions.remote.manifest import decode_head
 from quorumlog.wire.batches import iterate_headers
 from quorumlog.wire.errors import ClusterError, ErrorCode
-from tests.metadata.test_remote_logs import alteration
+from tests.metadata.given import alteration
 from tests.node.features.tiering.stage import MERGING, TieringHarness, on_virtual_time
 from tests.partitions.stage import send
 from tests.partitions.transactions import end, write

@@ -8,7 +8,7 @@ from quorumlog.local.memory.objects import MemoryObjects, ObjectFaults
 from quorumlog.metadata.records import PartitionChange, RemoteRecord
 from quorumlog.metadata.requests import DeleteTopics, TopicReference, TrimRemote
 from quorumlog.partitions.results import FollowerPosition, OutOfRange
-from tests.metadata.test_remote_logs import alteration
+from tests.metadata.given import alteration
 from tests.node.features.tiering.stage import TIERED, TieringHarness, on_virtual_time
 from tests.partitions.stage import state_of
 from tests.partitions.transactions import end, write

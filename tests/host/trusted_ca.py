@@ -1,0 +1,14 @@
+"""A fixture that makes clients of an object store cheap to create. It applies to each module that imports it."""
+
+import pytest
+
+from tests.host.certificates import make_authority
+
+
+@pytest.fixture(autouse=True)
+def one_trusted_ca(monkeypatch, tmp_path):
+    """Replace the machine's CAs with a single one, because each of the six clients of a store parses them all."""
+    authority = make_authority(parent=make_authority())  # its name differs from that of the CAs of the tests
+    (tmp_path / "trusted.pem").write_bytes(authority.credentials("localhost", "unused").ca_pem)
+    monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path / "trusted.pem"))
+    monkeypatch.delenv("SSL_CERT_DIR", raising=False)

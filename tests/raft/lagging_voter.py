@@ -1,0 +1,19 @@
+"""Builds a quorum in which one voter has missed a committed entry."""
+
+from tests.raft.cluster import Cluster
+
+
+def written_without(absent: int, *, strangers: bool = False) -> Cluster:
+    """Three voters that have begun; the absent one was stopped before "precious" was committed. Nobody runs."""
+    cluster = Cluster(strangers=strangers).start_all()
+    cluster.run(3.0)
+    assert len(cluster.leaders()) == 1
+    cluster.kill(absent)
+    cluster.run(3.0)
+    (leader,) = cluster.leaders()
+    outcome = cluster.propose(leader, "precious")
+    cluster.run(1.0)
+    assert [one.name for one in outcome] == ["COMMITTED"]
+    for voter in cluster.running():
+        cluster.kill(voter)
+    return cluster

@@ -1,0 +1,36 @@
+"""Runs in which nodes are upgraded and the feature level changes during faults."""
+
+import random
+from dataclasses import replace
+
+from quorumlog.metadata.levels import OF_UNSTATED
+from tests.sim.plan import CHANGE_LEVEL, FAULTS_BEGIN_S, NEW_VERSION, Fault, Plan
+from tests.sim.run import draw_plan
+from tests.sim.world import World
+
+CHANGES = 3
+TO_THE_NEWEST = 0.00001  # a chance of which the fifth digit is odd
+
+
+def plan_of(seed: int) -> Plan:
+    """Each node is restarted with the new version in the first half. The operator changes the level all the time."""
+    plan = draw_plan(seed)
+    rng, nodes = random.Random(f"{seed} levels"), plan.options.nodes
+    half_s = (FAULTS_BEGIN_S + plan.heal_at_s) / 2
+    restarts = [
+        Fault(rng.uniform(FAULTS_BEGIN_S, half_s), NEW_VERSION, "any", 0.1, (node + 0.5) / nodes) for node in range(nodes)
+    ]
+    changes = [
+        Fault(rng.uniform(FAULTS_BEGIN_S, plan.heal_at_s - 0.5), CHANGE_LEVEL, "any", 0.1, rng.random()) for _ in range(CHANGES)
+    ]
+    changes.append(Fault(plan.heal_at_s - 0.1, CHANGE_LEVEL, "any", 0.1, TO_THE_NEWEST))
+    faults = (*plan.faults, *restarts, *changes)
+    return replace(plan, faults=tuple(sorted(faults, key=lambda fault: fault.at_s)))
+
+
+def world_of(seed: int) -> World:
+    """All nodes begin with the old version."""
+    world = World(plan_of(seed))
+    for machine in world.machines.values():
+        machine.levels = OF_UNSTATED
+    return world
