@@ -114,7 +114,11 @@ def read_metadata(
 
 def leaders(transport: Transport, places: Sequence[TopicPartition]) -> dict[TopicPartition, Node | AdminError]:
     """Look up the leader of each partition, or the error why it has none. Usable as `locate` for `Transport.scatter`."""
-    metadata = read_metadata(transport, (partition.topic for partition in places))
+    return leaders_in(read_metadata(transport, (partition.topic for partition in places)), places)
+
+
+def leaders_in(metadata: Metadata, places: Sequence[TopicPartition]) -> dict[TopicPartition, Node | AdminError]:
+    """Return the leader that each partition has in this metadata, or the error why it has none."""
 
     def leader(topic_partition: TopicPartition) -> Node | AdminError:
         topic = metadata.topics.get(topic_partition.topic)

@@ -6,7 +6,7 @@ from uuid import UUID
 from quorumlog.wire.ids import NO_TOPIC_ID
 
 from .errors import NotFound
-from .metadata import read_metadata
+from .metadata import Metadata, read_metadata
 from .transport import Transport
 
 
@@ -23,8 +23,12 @@ class TopicPins:
     def replaced(self, names: Iterable[str]) -> dict[str, NotFound]:
         """Look up the topics, pin the new ones, and return an error for each that has another id now."""
         wanted = list(names)
+        return self.replaced_in(read_metadata(self._transport, wanted)) if wanted else {}
+
+    def replaced_in(self, metadata: Metadata) -> dict[str, NotFound]:
+        """Pin the new topics of this metadata, and return an error for each that has another id there."""
         errors = {}
-        for name, topic in read_metadata(self._transport, wanted).topics.items() if wanted else ():
+        for name, topic in metadata.topics.items():
             if topic.id != NO_TOPIC_ID and self._ids.setdefault(name, topic.id) != topic.id:
                 errors[name] = NotFound(f"topic {name!r} was deleted and created again meanwhile; the change is not repeated")
         return errors

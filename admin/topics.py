@@ -10,7 +10,7 @@ from quorumlog.wire.codes import ApiKey, ErrorCode
 from quorumlog.wire.ids import TopicPartition
 
 from .errors import AdminError, NotFound, PartialFailure, Refused, Unavailable, checked, error_in, partly
-from .metadata import Metadata, Partition, Topic, by_place, leaders, read_metadata, topic_in, with_fields
+from .metadata import Metadata, Partition, Topic, by_place, leaders, leaders_in, read_metadata, topic_in, with_fields
 from .retry import persist
 from .settings.properties import as_text
 from .suggest import refuse_unknown, unknown
@@ -216,10 +216,9 @@ class Topics:
         pins = TopicPins(self._transport)
 
         def locate(pending: list[TopicPartition]) -> dict[TopicPartition, Node | AdminError]:
-            replaced = pins.replaced(partition.topic for partition in pending)
-            return {
-                partition: replaced.get(partition.topic, node) for partition, node in leaders(self._transport, pending).items()
-            }
+            metadata = read_metadata(self._transport, (partition.topic for partition in pending))
+            replaced = pins.replaced_in(metadata)
+            return {partition: replaced.get(partition.topic, node) for partition, node in leaders_in(metadata, pending).items()}
 
         return self._transport.scatter(before, send, locate)
 
