@@ -17,6 +17,7 @@ KINDS = {"broker": Kind.BROKER, "client metrics": Kind.CLIENT_METRICS, "group": 
 EVERY = ALL_BROKERS.name
 GROUPS_AT_ONCE = 500
 DEAD_LETTER_TOPIC = "errors.deadletterqueue.topic.name"
+SET_LATER = "set it when the broker is back"
 # They describe work in progress on the nodes of the origin.
 STATES = ("quorumlog.drained.nodes", "quorumlog.decommissioned.nodes", "quorumlog.balance.moving", "quorumlog.balance.run")
 
@@ -100,7 +101,11 @@ def plan_settings(
     may_replace: bool,
     topics: Collection[str] = (),
 ) -> tuple[list[Change], list[str]]:
-    """Return the changes of settings that the cluster would accept, and a note for each that is skipped or replaces a value."""
+    """Return the changes of settings that the cluster would accept, and a note for each that is skipped or replaces a value.
+
+    `brokers` are those in service.
+    """
+    down = sorted(admin.nodes.all().keys() - brokers) if wanted.get("broker") else []
     changes = []
     notes = []
     for kind, resources in wanted.items():
@@ -114,13 +119,15 @@ def plan_settings(
                     notes.append(f"not restored: {key} of {_title(kind, name)}, because Kafka's protocol hides its value")
                 elif value == current:
                     continue
+                elif _node_of(kind, name) in down:
+                    notes.append(f"not restored: {change}, because that broker is down; {SET_LATER}")
                 elif name in absent:
                     notes.append(f"not restored: {change}, because the cluster has no such broker")
                 elif current is not None and not may_replace:
                     notes.append(f"not restored without --rules: {change}, which has the value {current}")
                 elif key == DEAD_LETTER_TOPIC and value in topics:  # the cluster would accept it only once that is restored
                     changes.append(change)
-                elif reason := _harm(change, brokers, other_topics) or _alter(admin, change, validate_only=True):
+                elif reason := _harm(change, other_topics, up=brokers, down=down) or _alter(admin, change, validate_only=True):
                     notes.append(f"not restored: {change}: {reason}")
                 else:
                     changes.append(change)
@@ -128,12 +135,14 @@ def plan_settings(
     return changes, notes
 
 
-def _harm(change: Change, brokers: Collection[int], other_topics: Sequence[str]) -> str | None:
+def _harm(change: Change, other_topics: Sequence[str], *, up: Collection[int], down: Sequence[int]) -> str | None:
     """Return why a setting would harm the target cluster, or None if it is safe to restore."""
     if change.affects_retention and other_topics:
         return f"it would also apply to topics that are not restored, such as {other_topics[0]!r}"
-    if change.key == MIN_IN_SYNC and int(change.value) > len(brokers):
+    if change.key == MIN_IN_SYNC and int(change.value) > len(up) + len(down):
         return "the cluster has too few nodes"
+    if change.key == MIN_IN_SYNC and int(change.value) > len(up):
+        return f"it would stop writes while broker {down[0]} is down; {SET_LATER}"
     return None
 
 

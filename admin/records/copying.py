@@ -9,6 +9,8 @@ from quorumlog.admin.errors import AdminError, InvalidInput, if_permitted
 from quorumlog.admin.metadata import Topic
 from quorumlog.admin.observer import SILENT, Observer
 from quorumlog.admin.wording import counted
+from quorumlog.metadata.configs.topic import SCRUB_REQUEST
+from quorumlog.metadata.features.compaction import COMPACTION_REQUEST
 from quorumlog.metadata.growth import GROWTH
 
 from . import targets
@@ -133,6 +135,8 @@ def _prepared(
     if existing is None:
         replicas = source.replication_factor
         settings = targets.own_settings(admin, source.name)
+        for request in (SCRUB_REQUEST, COMPACTION_REQUEST):  # they ask for work on the source's logs
+            settings.pop(request, None)
         growth = settings.pop(GROWTH, "")
         planned = targets.plan_topic(
             to_admin, target, partitions=partition_count, replicas=replicas, settings=settings, largest=0
