@@ -42,7 +42,9 @@ def test_the_directory_of_another_cluster_is_not_formatted_again(start, tmp_path
 
 def test_the_first_users_come_from_the_environment(start, monkeypatch):
     saved = []
-    monkeypatch.setattr("quorumlog.node.controller.first_users.save_first_users", lambda store, users: saved.extend(users))
+    monkeypatch.setattr(
+        "quorumlog.node.controller.first_users.save_first_users", lambda store, users: saved.extend(users.changes)
+    )
     monkeypatch.setenv("QUORUMLOG_ADD_SCRAM", "SCRAM-SHA-256=[name=a,password=secret] SCRAM-SHA-256=[name=b,password=secret]")
     assert start("--format=new-cluster").exit_code == 0 and len(saved) == 2
 
